@@ -160,7 +160,7 @@ fn a_job_finishes_although_a_worker_cannot_write_temporary_files() {
 
 fn count_sessions(table: &str) -> String {
     format!(
-        "INSERT INTO nowhere SELECT COUNT(*)
+        "SET 'state.backend.type' = 'memory'; INSERT INTO nowhere SELECT COUNT(*)
          FROM TABLE(SESSION(TABLE {table} PARTITION BY x, DESCRIPTOR(ts), INTERVAL '1' DAY))
          GROUP BY x, window_start, window_end;"
     )
@@ -217,6 +217,7 @@ fn a_new_stream_waits_for_sessions_that_cannot_spill_and_both_are_right() {
     let start = |name: &str| {
         let statements = format!(
             "{} CREATE TABLE totals (line STRING) WITH ('connector' = 'print');
+             SET 'state.backend.type' = 'memory';
              INSERT INTO totals SELECT '{name} has ' || CAST(SUM(n) AS STRING) || ' characters' FROM (
                SELECT CHAR_LENGTH(MAX(LPAD(CAST(x AS STRING), 1000, '0'))) AS n
                FROM TABLE(SESSION(TABLE {name} PARTITION BY x, DESCRIPTOR(ts), INTERVAL '1' DAY))

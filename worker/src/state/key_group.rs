@@ -27,11 +27,21 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The index of a key group, less than the job's `pipeline.max-parallelism`.
 pub type KeyGroup = u16;
 
+/// If a key is a struct with a `UInt16` field of this name, that is its key group. An operator can thus store
+/// encoded keys in the key groups of their values.
+pub const KEY_GROUP_FIELD: &str = "$key_group";
+
 const SEED: u64 = 0x9e37_79b9_7f4a_7c15;
 const NULL: u64 = 0x6a09_e667_f3bc_c909;
 
 /// Returns the key group of each row, given the key columns and the number of key groups.
 pub fn key_groups(keys: &[ArrayRef], rows: usize, groups: u16) -> Result<Vec<KeyGroup>> {
+    if let [key] = keys
+        && let Some(given) = key.as_struct_opt().and_then(|key| key.column_by_name(KEY_GROUP_FIELD))
+        && let Some(given) = given.as_primitive_opt::<UInt16Type>()
+    {
+        return Ok(given.values().to_vec());
+    }
     let hashes = hashes(keys, rows)?;
     Ok(hashes.into_iter().map(|hash| of_hash(hash, groups)).collect())
 }

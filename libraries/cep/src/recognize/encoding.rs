@@ -113,6 +113,11 @@ pub fn encode_keys(keys: &[ArrayRef], rows: usize) -> Result<BinaryArray> {
     Ok(BinaryArray::try_new(OffsetBuffer::from_lengths(lengths), bytes.into(), None)?)
 }
 
+/// Returns the columns of values that [`encode_keys`] has made.
+pub fn decode_keys<'a>(fields: &Fields, keys: impl Iterator<Item = &'a [u8]>) -> Result<Vec<ArrayRef>> {
+    Ok(decode_rows(fields, &Vec::from_iter(keys.map(Some)), None)?.into_parts().1)
+}
+
 /// Collects values, and makes an array of them.
 pub struct ColumnBuilder {
     data_type: DataType,

@@ -20,7 +20,7 @@ mod matcher;
 mod tests;
 
 pub use definition::{Aggregate, Definition, Navigation, Reference, RowsPerMatch, Skip, Variables};
-pub use encoding::encode_keys;
+pub use encoding::{decode_keys, encode_keys};
 pub use expression::{Arithmetic, Expression, Function};
 pub use matcher::{Matcher, Query};
 pub use output::Guard;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use datafusion::error::Result;
+use datafusion::{error::Result, execution::memory_pool::MemoryLimit};
 use thalweg_plan::{
     exec::codec,
     panes::Panes,
     stream::{
-        AssignSessionsSpec, EventTimeOver, OperatorKind, OperatorSpec, OverAggregateSpec, OverByArrivalSpec,
-        OverPartitionsSpec, Phase, SessionAggregateSpec, WindowAggregateSpec, changelog::without_weight,
+        AssignSessionsSpec, EventTimeOver, OperatorKind, OperatorSpec, OutputColumn, OverAggregateSpec,
+        OverByArrivalSpec, OverPartitionsSpec, Phase, SessionAggregateSpec, WindowAggregateSpec,
+        changelog::without_weight,
     },
 };
 
@@ -17,11 +18,15 @@ use super::{BuildContext, to_usize};
 use crate::operator::{
     over::{self, Over, OverByArrival},
     over_partitions::{self, OverPartitions, SettledOver, SettledShape},
-    session::{AssignSessions, SessionAggregate, Shape},
+    session::{Content, SessionWindows, Shape},
     sub_plan::SubPlan,
     traits::Operator,
     window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
 };
+
+/// The newest rows of sessions cannot spill, so they get only this part of the memory pool.
+const SESSION_BUFFER_DIVISOR: usize = 64;
+const SESSION_BUFFER_BYTES_MAX: usize = 32 << 20;
 
 /// Returns the panes of the first among `specs` that puts rows into windows with fixed boundaries.
 pub(super) fn first_panes(specs: &[OperatorSpec]) -> Option<Panes> {
@@ -40,16 +45,7 @@ impl BuildContext<'_> {
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
         let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let operator = SessionAggregate::new(
-            kernel,
-            spec.gap_ms,
-            spec.time as usize,
-            spec.output.clone(),
-            Arc::clone(&schema),
-            self.key_groups,
-            self.memory(name),
-        )?;
-        Ok((Box::new(operator), schema))
+        self.sessions(name, Content::aggregates(kernel)?, spec.gap_ms, spec.time, spec.output.clone(), schema)
     }
 
     pub(super) fn assign_sessions(
@@ -59,15 +55,34 @@ impl BuildContext<'_> {
         input: &SchemaRef,
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let shape = Shape {
-            gap_ms: spec.gap_ms,
-            time: spec.time as usize,
-            keys: spec.keys.iter().map(|key| *key as usize).collect(),
-            bounds: spec.bounds.clone(),
+        let content = Content::rows(Arc::clone(input), spec.keys.iter().map(|key| *key as usize).collect());
+        let columns = (0..input.fields().len() as u32).map(OutputColumn::Aggregate);
+        let output = columns.chain(spec.bounds.iter().copied().map(OutputColumn::Bound)).collect();
+        self.sessions(name, content, spec.gap_ms, spec.time, output, schema)
+    }
+
+    fn sessions(
+        &self,
+        name: &str,
+        content: Content,
+        gap_ms: i64,
+        time: u32,
+        output: Vec<OutputColumn>,
+        schema: SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
+        let buffer_bytes = match self.context.memory_pool().memory_limit() {
+            MemoryLimit::Finite(bytes) => SESSION_BUFFER_BYTES_MAX.min(bytes / SESSION_BUFFER_DIVISOR),
+            MemoryLimit::Infinite | MemoryLimit::Unknown => SESSION_BUFFER_BYTES_MAX,
         };
-        let (input, columns) = (Arc::clone(input), Arc::clone(&schema));
-        let operator = AssignSessions::new(shape, input, columns, self.key_groups, self.memory(name))?;
-        Ok((Box::new(operator), schema))
+        let shape = Shape {
+            gap_ms,
+            time: time as usize,
+            output,
+            schema: Arc::clone(&schema),
+            key_groups: self.key_groups,
+            buffer_bytes,
+        };
+        Ok((Box::new(SessionWindows::new(shape, content, self.disk()?, self.memory(name))?), schema))
     }
 
     pub(super) fn window_aggregate(

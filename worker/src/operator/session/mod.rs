@@ -1,26 +1,23 @@
-//! Session windows: runs of rows with the same key that are at most a gap apart.
+//! Session windows: sequences of rows with the same key that are at most a gap apart.
 //!
-//! `sessions` tracks the open sessions and merges two when a row bridges them. [`SessionAggregate`] keeps
-//! aggregates per session, and [`AssignSessions`] keeps the rows.
+//! [`SessionWindows`] keeps them in keyed state, with aggregates or rows as their [`Content`].
 //!
 //! A row exactly one gap after the last row still extends the session. A session therefore closes only when
-//! the watermark reaches `window_end`, 1 ms after its `window_time`. Both operators delay the watermark by 1
-//! ms so that their output is not late.
+//! the watermark reaches `window_end`, 1 ms after its `window_time`. The operator delays the watermark by 1
+//! ms so that its output is not late.
 
 mod keys;
+mod encoded_rows;
+mod stored_key;
 mod sessions;
-mod aggregate;
-mod assign;
+mod store;
+mod runs;
+mod content;
+mod operator;
+mod restore;
 #[cfg(test)]
 mod tests;
 
-pub use aggregate::SessionAggregate;
-pub use assign::{AssignSessions, Shape};
+pub use content::Content;
 pub use keys::Keys;
-
-use crate::watermark::Watermark;
-
-/// Returns the output watermark of a session operator.
-fn output_watermark(watermark: Watermark) -> Watermark {
-    if watermark == Watermark::END { watermark } else { Watermark(watermark.0.saturating_sub(1)) }
-}
+pub use operator::{SessionWindows, Shape};

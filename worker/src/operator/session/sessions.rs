@@ -1,177 +1,204 @@
-//! Opens, extends, merges and closes session windows, independently of what they contain.
+//! The open sessions of one key, and their form in keyed state.
+//!
+//! A session has encoded rows: input rows or partial aggregates. When they grow, they move to pages, which are
+//! entries of their own. A checkpoint or a spill thus writes only the newest rows of a long session.
 
-use std::{cmp::Reverse, collections::BinaryHeap};
+use std::{ops::RangeInclusive, sync::Arc};
 
-/// The open sessions of all keys, each with an operator-specific payload `P`.
-pub struct Sessions<P> {
-    gap_ms: i64,
-    /// Indexed by session id. The ids of `None` slots are in `free`.
-    all: Vec<Option<Session<P>>>,
-    free: Vec<usize>,
-    /// The ids of each key's open sessions.
-    by_key: Vec<Vec<usize>>,
-    /// A min-heap of end times and session ids. It is updated lazily: a session that has grown is pushed
-    /// again when its stale entry is popped.
-    ends: BinaryHeap<Reverse<(i64, usize)>>,
-    /// Sessions that end at or before this time have been closed.
-    complete_ms: i64,
+use anyhow::{Context as _, Result, ensure};
+use arrow::{
+    array::{ArrayRef, AsArray as _, BinaryBuilder},
+    datatypes::DataType,
+};
+use thalweg_row::{Reader, Row};
+
+use super::encoded_rows::EncodedRows;
+use crate::state::heap::heap_bytes;
+
+const VERSION: u8 = 1;
+/// More bytes of rows move to pages.
+const UNPAGED_BYTES_MAX: usize = 4 << 10;
+/// A page ends with the row that reaches this size.
+const PAGE_BYTES: usize = 64 << 10;
+
+/// The value of a key. That of a page has one session, with only rows.
+#[derive(Clone, Default)]
+pub struct Sessions {
+    /// In the order of their times.
+    pub open: Vec<Session>,
+    /// The last id of a session or a page.
+    last_id: u64,
 }
 
 /// One session window. It ends one gap after its last row.
-#[derive(Debug)]
-pub struct Session<P> {
-    /// The id of the session's key.
-    pub key: usize,
-    /// The event time of the earliest row.
+#[derive(Clone, Default)]
+pub struct Session {
     pub first_ms: i64,
-    /// The event time of the latest row.
     pub last_ms: i64,
-    pub payload: P,
+    /// When sessions are merged, their rows are in the order of these ids.
+    id: u64,
+    /// The size of the first rows that were added. For an aggregation, that is the last merged state.
+    pub first_bytes: usize,
+    /// The id and the size of each page, oldest first.
+    pub pages: Vec<(u64, usize)>,
+    /// The rows after those of the pages.
+    pub rows: EncodedRows,
 }
 
-/// The data that an operator stores per session.
-pub trait Payload: Default {
-    /// Absorbs the payload of a session that was merged into this one.
-    fn merge(&mut self, other: Self);
-}
-
-impl<P: Payload> Sessions<P> {
-    /// Creates a tracker with no open sessions.
-    pub fn new(gap_ms: i64) -> Self {
-        Self {
-            gap_ms,
-            all: Vec::new(),
-            free: Vec::new(),
-            by_key: Vec::new(),
-            ends: BinaryHeap::new(),
-            complete_ms: i64::MIN,
-        }
-    }
-
-    /// Returns the number of open sessions.
-    pub fn len(&self) -> usize {
-        self.all.len() - self.free.len()
-    }
-
-    /// Estimates the memory used, excluding the payloads' heap data.
+impl Session {
+    /// Returns the size of all rows.
     pub fn bytes(&self) -> usize {
-        self.all.capacity() * size_of::<Option<Session<P>>>()
-            + self.ends.len() * size_of::<(i64, usize)>()
-            + self.by_key.capacity() * (size_of::<Vec<usize>>() + size_of::<usize>())
+        self.rows.bytes().len() + self.pages.iter().map(|(_, bytes)| bytes).sum::<usize>()
     }
 
-    /// Returns the session for a row, opening, extending or merging sessions as needed. Returns `None` if the
-    /// row is late: it joins no open session, and its own would already be closed.
-    pub fn add_row(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
-        if self.by_key.len() <= key {
-            self.by_key.resize_with(key + 1, Vec::new);
+    /// Moves all rows into a copy of this session.
+    pub fn take_rows(&mut self) -> Self {
+        self.first_bytes = 0;
+        Self { pages: std::mem::take(&mut self.pages), rows: std::mem::take(&mut self.rows), ..*self }
+    }
+
+    fn move_to_pages(&mut self, last_id: &mut u64, new_pages: &mut Vec<(u64, Sessions)>) {
+        for rows in std::mem::take(&mut self.rows).split(PAGE_BYTES) {
+            *last_id += 1;
+            self.pages.push((*last_id, rows.bytes().len()));
+            new_pages.push((*last_id, Sessions { open: vec![Self { rows, ..Self::default() }], last_id: 0 }));
         }
-        let joins = |session: &Session<P>| {
-            session.first_ms.saturating_sub(self.gap_ms) <= time_ms
-                && time_ms <= session.last_ms.saturating_add(self.gap_ms)
-        };
-        let open = &self.by_key[key];
-        let mut joined = open.iter().copied().filter(|at| self.all[*at].as_ref().is_some_and(joins));
-        let (first, second) = (joined.next(), joined.next());
-        let Some(at) = first else {
-            if time_ms.saturating_add(self.gap_ms) <= self.complete_ms {
-                return None;
+    }
+}
+
+impl Sessions {
+    /// Returns a session whose rows are at most `distance_ms` from `time_ms`, or enclose it.
+    pub fn near(&mut self, time_ms: i64, distance_ms: i64) -> Option<&mut Session> {
+        let at = self.open.partition_point(|session| session.last_ms.saturating_add(distance_ms) < time_ms);
+        self.open.get_mut(at).filter(|session| session.first_ms.saturating_sub(distance_ms) <= time_ms)
+    }
+
+    /// Adds rows that have no longer pause than `gap_ms` within `times`. That opens, extends or merges sessions.
+    /// The caller must store `new_pages`.
+    pub fn add(
+        &mut self,
+        times: RangeInclusive<i64>,
+        rows: &EncodedRows,
+        gap_ms: i64,
+        new_pages: &mut Vec<(u64, Sessions)>,
+    ) -> &Session {
+        let (first_ms, last_ms) = times.into_inner();
+        let at = self.open.partition_point(|session| session.last_ms.saturating_add(gap_ms) < first_ms);
+        let end = self.open.partition_point(|session| session.first_ms.saturating_sub(gap_ms) <= last_ms);
+        if at == end {
+            self.last_id += 1;
+            // Most keys never have a second session.
+            self.open.reserve_exact(usize::from(self.open.is_empty()));
+            self.open.insert(at, Session { first_ms, last_ms, id: self.last_id, ..Session::default() });
+        } else if end - at > 1 {
+            self.merge(at, end, new_pages);
+        }
+        let session = &mut self.open[at];
+        session.first_ms = session.first_ms.min(first_ms);
+        session.last_ms = session.last_ms.max(last_ms);
+        if session.first_bytes == 0 {
+            session.first_bytes = rows.bytes().len();
+        }
+        session.rows.append(rows);
+        if session.rows.bytes().len() > UNPAGED_BYTES_MAX {
+            session.move_to_pages(&mut self.last_id, new_pages);
+        }
+        session
+    }
+
+    /// Replaces the sessions `at..end` with one.
+    fn merge(&mut self, at: usize, end: usize, new_pages: &mut Vec<(u64, Sessions)>) {
+        self.open[at..end].sort_unstable_by_key(|session| session.id);
+        let mut whole = std::mem::take(&mut self.open[at]);
+        for other in self.open.drain(at + 1..end) {
+            whole.first_ms = whole.first_ms.min(other.first_ms);
+            whole.last_ms = whole.last_ms.max(other.last_ms);
+            whole.first_bytes = whole.first_bytes.max(other.first_bytes);
+            if !other.pages.is_empty() {
+                whole.move_to_pages(&mut self.last_id, new_pages);
             }
-            let session = Session { key, first_ms: time_ms, last_ms: time_ms, payload: P::default() };
-            return self.open(session);
-        };
-        if let Some(other) = second {
-            self.merge(at, other, key);
+            whole.pages.extend(other.pages);
+            whole.rows.append(&other.rows);
         }
-        let session = self.all[at].as_mut()?;
-        session.first_ms = session.first_ms.min(time_ms);
-        session.last_ms = session.last_ms.max(time_ms);
-        Some(session)
+        self.open[at] = whole;
     }
 
-    /// Merges session `other` into `into`. A row can bridge at most two sessions.
-    fn merge(&mut self, into: usize, other: usize, key: usize) {
-        self.by_key[key].retain(|at| *at != other);
-        self.free.push(other);
-        if let (Some(other), Some(into)) = (self.all[other].take(), self.all[into].as_mut()) {
-            into.first_ms = into.first_ms.min(other.first_ms);
-            into.last_ms = into.last_ms.max(other.last_ms);
-            into.payload.merge(other.payload);
+    fn encode(&self, mut bytes: Vec<u8>) -> Result<Vec<u8>> {
+        bytes = postcard::to_extend(&(VERSION, self.last_id), bytes)?;
+        for Session { first_ms, last_ms, id, first_bytes, pages, rows } in &self.open {
+            bytes =
+                postcard::to_extend(&(first_ms, last_ms, id, first_bytes, pages, rows.bytes().len()), bytes)?;
+            bytes.extend_from_slice(rows.bytes());
         }
+        Ok(bytes)
     }
 
-    /// Inserts a session without checking for overlaps.
-    pub fn open(&mut self, session: Session<P>) -> Option<&mut Session<P>> {
-        let at = self.free.pop().unwrap_or(self.all.len());
-        if at == self.all.len() {
-            self.all.push(None);
+    fn decode(bytes: &[u8]) -> Result<Self> {
+        let ((version, last_id), mut bytes) = postcard::take_from_bytes::<(u8, u64)>(bytes)?;
+        ensure!(version == VERSION, "a session window has the format of a later version");
+        let mut open = Vec::new();
+        while !bytes.is_empty() {
+            let ((first_ms, last_ms, id, first_bytes, pages, rows), rest) =
+                postcard::take_from_bytes::<(_, _, _, _, _, &[u8])>(bytes)?;
+            open.push(Session {
+                first_ms,
+                last_ms,
+                id,
+                first_bytes,
+                pages,
+                rows: EncodedRows::from_bytes(rows),
+            });
+            bytes = rest;
         }
-        if self.by_key.len() <= session.key {
-            self.by_key.resize_with(session.key + 1, Vec::new);
-        }
-        self.by_key[session.key].push(at);
-        self.ends.push(Reverse((session.last_ms.saturating_add(self.gap_ms), at)));
-        self.all[at] = Some(session);
-        self.all[at].as_mut()
+        Ok(Self { open, last_id })
+    }
+}
+
+impl Row for Sessions {
+    const HAS_HEAP: bool = true;
+
+    fn data_type() -> DataType {
+        DataType::Binary
     }
 
-    /// Finds the open session of `key` whose first and last rows enclose `time_ms`.
-    pub fn find(&mut self, key: usize, time_ms: i64) -> Option<&mut Session<P>> {
-        let open = self.by_key.get(key)?;
-        let has = |session: &Session<P>| session.first_ms <= time_ms && time_ms <= session.last_ms;
-        let at = open.iter().copied().find(|at| self.all[*at].as_ref().is_some_and(has))?;
-        self.all[at].as_mut()
-    }
-
-    /// Closes and returns the sessions that end at or before `until_ms`, earliest first.
-    pub fn close_until(&mut self, until_ms: i64) -> Vec<Session<P>> {
-        let mut closed = Vec::new();
-        self.complete_ms = self.complete_ms.max(until_ms);
-        while let Some(Reverse((end_ms, at))) = self.ends.peek().copied()
-            && end_ms <= until_ms
-        {
-            self.ends.pop();
-            let Some(session) = &self.all[at] else { continue };
-            let end_now_ms = session.last_ms.saturating_add(self.gap_ms);
-            if end_now_ms > end_ms {
-                self.ends.push(Reverse((end_now_ms, at)));
-                continue;
+    fn write(values: &[Option<&Self>]) -> Result<ArrayRef> {
+        let mut array = BinaryBuilder::new();
+        let mut bytes = Vec::new();
+        for value in values {
+            bytes.clear();
+            if let Some(sessions) = value {
+                bytes = sessions.encode(bytes)?;
             }
-            self.by_key[session.key].retain(|other| *other != at);
-            self.free.push(at);
-            closed.extend(self.all[at].take());
+            array.append_option(value.map(|_| &bytes));
         }
-        closed
+        Ok(Arc::new(array.finish()))
     }
 
-    /// Iterates over the open sessions. The order is stable until a session is opened or closed.
-    pub fn iter(&self) -> impl Iterator<Item = &Session<P>> {
-        self.all.iter().flatten()
+    fn reader(array: ArrayRef) -> Result<impl Reader<Self>> {
+        let values = array.as_binary_opt::<i32>().context("it has no session windows")?.iter();
+        let values = values.map(|bytes| bytes.map_or_else(|| Ok(Self::default()), Self::decode));
+        let values = values.collect::<Result<Vec<_>>>()?;
+        Ok(move |at: usize| Ok(values[at].clone()))
     }
 
-    /// Iterates mutably, in the order of [`Self::iter`].
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session<P>> {
-        self.all.iter_mut().flatten()
+    fn heap_bytes(&self) -> usize {
+        let owned =
+            |session: &Session| session.rows.heap_bytes() + heap_bytes(size_of_val(&session.pages[..]));
+        heap_bytes(self.open.capacity() * size_of::<Session>()) + self.open.iter().map(owned).sum::<usize>()
     }
+}
 
-    /// Assigns new key ids to the sessions, in the order of [`Self::iter`].
-    pub fn renumber_keys(&mut self, keys: &[usize]) {
-        self.by_key.clear();
-        self.by_key.resize_with(keys.iter().max().map_or(0, |max| max + 1), Vec::new);
-        let open = self.all.iter_mut().enumerate().filter_map(|(at, session)| Some((at, session.as_mut()?)));
-        for ((at, session), key) in open.zip(keys) {
-            session.key = *key;
-            self.by_key[*key].push(at);
-        }
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Returns the time up to which sessions have been closed.
-    pub fn complete_ms(&self) -> i64 {
-        self.complete_ms
-    }
-
-    /// Restores the time up to which sessions have been closed.
-    pub fn set_complete(&mut self, complete_ms: i64) {
-        self.complete_ms = self.complete_ms.max(complete_ms);
+    #[test]
+    fn the_stored_form_does_not_change() {
+        let stored = b"\x01\x02\x06\x0a\x01\x07\x01\x02\x09\x05\x01\0\0\0x";
+        let sessions = Sessions::decode(stored).unwrap();
+        let Session { first_ms, last_ms, id, first_bytes, pages, rows } = sessions.open[0].clone();
+        assert_eq!((first_ms, last_ms, id, first_bytes, pages), (3, 5, 1, 7, vec![(2, 9)]));
+        assert_eq!(Vec::from_iter(rows.iter()), [b"x"]);
+        assert_eq!(sessions.encode(Vec::new()).unwrap(), stored);
     }
 }

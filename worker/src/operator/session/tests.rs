@@ -18,14 +18,16 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
-use super::{AssignSessions, SessionAggregate, Shape};
+use super::{Content, SessionWindows, Shape};
 use crate::{
     operator::{
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
-        traits::Side,
+        traits::{Next, Side},
         window_aggregate::Kernel,
     },
-    state::key_group::key_groups,
+    state::{
+        Restored, StateChunk, encode_value, key_group::key_groups, local_disk::LocalDisk, progress::Progress,
+    },
     watermark::Watermark,
 };
 
@@ -35,7 +37,7 @@ const GAP_MS: i64 = 10;
 type Row = [i64; 3];
 
 /// Creates an operator that emits key, start, end, `SUM(v)` and `COUNT(v)`.
-fn aggregate() -> Any {
+fn aggregate(disk: Option<&LocalDisk>) -> Any {
     let rows = schema(&["k", "v"], "t");
     let argument = || vec![col("v", &rows).unwrap()];
     let sum = AggregateExprBuilder::new(sum_udaf(), argument()).schema(rows.clone()).alias("s");
@@ -55,20 +57,29 @@ fn aggregate() -> Any {
         OutputColumn::Aggregate(0),
         OutputColumn::Aggregate(1),
     ];
-    let (kernel, columns) = (Kernel::of(&plan).unwrap(), Arc::new(Schema::new(columns.to_vec())));
-    let operator = SessionAggregate::new(kernel, GAP_MS, 2, output, columns, KEY_GROUPS, memory());
-    Any::One(Box::new(operator.unwrap()))
+    operator(Content::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, columns.to_vec(), disk)
+}
+
+fn operator(
+    content: Content,
+    output: Vec<OutputColumn>,
+    fields: Vec<Field>,
+    disk: Option<&LocalDisk>,
+) -> Any {
+    let schema = Arc::new(Schema::new(fields));
+    let buffer_bytes = if disk.is_some() { 0 } else { usize::MAX };
+    let shape = Shape { gap_ms: GAP_MS, time: 2, output, schema, key_groups: KEY_GROUPS, buffer_bytes };
+    Any::One(Box::new(SessionWindows::new(shape, content, disk.cloned(), memory()).unwrap()))
 }
 
 /// Creates an operator that emits each row with its session's start and end.
-fn assign() -> Any {
+fn assign(disk: Option<&LocalDisk>) -> Any {
     let rows = schema(&["k", "v"], "t");
     let mut fields: Vec<_> = rows.fields().iter().map(|field| field.as_ref().clone()).collect();
     fields.extend(["f", "e"].map(|name| Field::new(name, TIME, false)));
-    let shape =
-        Shape { gap_ms: GAP_MS, time: 2, keys: vec![0], bounds: vec![WindowBound::Start, WindowBound::End] };
-    let operator = AssignSessions::new(shape, rows, Arc::new(Schema::new(fields)), KEY_GROUPS, memory());
-    Any::One(Box::new(operator.unwrap()))
+    let mut output = Vec::from_iter((0..3).map(OutputColumn::Aggregate));
+    output.extend([WindowBound::Start, WindowBound::End].map(OutputColumn::Bound));
+    operator(Content::rows(rows, vec![0]), output, fields, disk)
 }
 
 fn input(rows: &[Row]) -> Input {
@@ -88,7 +99,7 @@ fn some(rows: &[&[i64]]) -> Vec<Vec<Option<i64>>> {
 
 #[test]
 fn a_row_between_two_sessions_makes_them_one() {
-    let mut sessions = aggregate();
+    let mut sessions = aggregate(None);
     let rows = schema(&["k", "v"], "t");
     sessions.rows(Side::Left, batch(&rows, &[[1, 1, 0], [1, 2, 20], [2, 4, 5]]));
     // This row is exactly one gap from both sessions of key 1.
@@ -100,7 +111,7 @@ fn a_row_between_two_sessions_makes_them_one() {
 
 #[test]
 fn a_late_row_makes_no_session_of_its_own_but_joins_one_that_is_open() {
-    let mut sessions = aggregate();
+    let mut sessions = aggregate(None);
     let rows = schema(&["k", "v"], "t");
     sessions.rows(Side::Left, batch(&rows, &[[1, 1, 30]]));
     sessions.watermark(Watermark(35));
@@ -110,10 +121,72 @@ fn a_late_row_makes_no_session_of_its_own_but_joins_one_that_is_open() {
 
 #[test]
 fn sessions_delay_the_watermark_by_a_millisecond() {
-    for mut sessions in [aggregate(), assign()] {
+    for mut sessions in [aggregate(None), assign(None)] {
         let out = sessions.watermark(Watermark(7));
         assert!(matches!(out[..], [crate::operator::Element::Watermark(Watermark(6))]));
     }
+}
+
+#[test]
+fn long_sessions_are_merged_and_emitted_whole() {
+    let rows =
+        Vec::from_iter((0..24_000).map(|value| [1, value, value / 3_000 % 2 * 20]).chain([[1, -1, 10]]));
+    let inputs = Vec::from_iter(rows.chunks(3_000).map(input));
+    let mut each = Vec::from_iter(rows.iter().map(|row| [1, row[1], row[2], 0, 30].map(Some)));
+    each.sort();
+    assert_eq!(run(assign, &inputs), each);
+    assert_eq!(run(aggregate, &inputs), some(&[&[1, 0, 30, rows.iter().map(|row| row[1]).sum(), 24_001]]));
+}
+
+#[test]
+fn a_checkpoint_stores_only_the_newest_rows() {
+    for sessions in [aggregate(None), assign(None)] {
+        let Any::One(mut sessions) = sessions else { unreachable!() };
+        let mut stored_bytes = |rows: &[Row]| {
+            let rows = batch(&schema(&["k", "v"], "t"), rows);
+            sessions.process_batch(rows, &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+            sessions
+                .snapshot()
+                .unwrap()
+                .chunks
+                .iter()
+                .map(|chunk| crate::own_bytes::batch_bytes(&chunk.rows))
+                .sum::<usize>()
+        };
+        assert!(stored_bytes(&Vec::from_iter((0..6_000).map(|row| [row % 2 * row, 1, 0]))) > 100_000);
+        assert!((0..20).all(|_| stored_bytes(&[[0, 1, 1]]) < 1_000));
+    }
+}
+
+#[test]
+fn the_tables_of_earlier_releases_are_restored() {
+    let numbers = |names: &[&str]| {
+        Arc::new(Schema::new(Vec::from_iter(
+            names.iter().map(|name| Field::new(*name, DataType::Int64, true)),
+        )))
+    };
+    let bounds = batch(&numbers(&["k", "first", "last"]), &[[1, 20, 25]]);
+    // The first row of each is left from a closed session.
+    let parts = batch(&numbers(&["k", "pane", "s", "c"]), &[[1, 0, 9, 9], [1, 20, 1, 1], [1, 25, 2, 1]]);
+    let rows = batch(&schema(&["k", "v"], "t"), &[[1, 9, 0], [1, 1, 20], [1, 2, 25]]);
+    for (mut sessions, rows, expected) in [
+        (aggregate(None), parts, some(&[&[1, 20, 35, 3, 2]])),
+        (assign(None), rows, some(&[&[1, 1, 20, 20, 35], &[1, 2, 25, 20, 35]])),
+    ] {
+        let Any::One(operator) = &mut sessions else { unreachable!() };
+        let chunks = vec![StateChunk::new(0, bounds.clone(), vec![0]), StateChunk::new(1, rows, vec![0; 3])];
+        let values = vec![encode_value(&Progress::default())];
+        operator.restore(Restored { chunks, unstored: true, values }).unwrap();
+        assert_eq!(rows_of(&sessions.watermark(Watermark::END)), expected);
+    }
+}
+
+#[test]
+fn state_of_other_types_is_refused() {
+    let (Any::One(mut before), Any::One(mut after)) = (aggregate(None), assign(None)) else { unreachable!() };
+    let values = Vec::from_iter(before.snapshot().unwrap().value);
+    let error = after.restore(Restored { values, ..Restored::default() }).unwrap_err();
+    assert!(error.to_string().contains("the query was changed"), "{error}");
 }
 
 /// Computes the expected sessions: sorts each key's rows by time and splits them at pauses longer than the
@@ -145,6 +218,29 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
+    fn late_rows_agree_with_a_model(
+        batches in prop::collection::vec(prop::collection::vec((0i64..4, -18i64..14), 1..4), 1..40)
+    ) {
+        let mut inputs = Vec::new();
+        // The key, start, end, sum and count of each session.
+        let mut open = Vec::<[i64; 5]>::new();
+        let mut closed = Vec::new();
+        for (now_ms, rows) in (0..).step_by(4).zip(batches) {
+            let rows = Vec::from_iter(rows.into_iter().map(|(key, time)| [key, time, now_ms + time]));
+            inputs.extend([Input::Watermark(now_ms), input(&rows)]);
+            closed.extend(open.extract_if(.., |session| session[2] <= now_ms));
+            for [key, value, time] in rows {
+                let own = [key, time, time + GAP_MS, value, 1];
+                let joined = open.extract_if(.., |other| other[0] == key && other[1] <= own[2] && time <= other[2]);
+                let session = joined.fold(own, |a, b| [key, a[1].min(b[1]), a[2].max(b[2]), a[3] + b[3], a[4] + b[4]]);
+                open.extend((session[2] > now_ms).then_some(session));
+            }
+        }
+        let expected = Vec::from_iter(closed.iter().chain(&open).map(|session| &session[..]));
+        prop_assert_eq!(run(aggregate, &inputs), some(&expected));
+    }
+
+    #[test]
     fn batches_watermarks_and_barriers_change_nothing(
         rows in prop::collection::vec((0i64..3, -9i64..9, 0i64..200), 1..40), size in 1usize..20
     ) {
@@ -159,12 +255,12 @@ proptest! {
         let sums = some(&sums.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let each = some(&each.iter().map(Vec::as_slice).collect::<Vec<_>>());
         let inputs = inputs(&rows, size);
-        prop_assert_eq!(&run(|_| aggregate(), &inputs), &sums);
-        prop_assert_eq!(&run(|_| assign(), &inputs), &each);
-        for restored in run_restored(|_| aggregate(), &inputs, key_group_of) {
+        prop_assert_eq!(&run(aggregate, &inputs), &sums);
+        prop_assert_eq!(&run(assign, &inputs), &each);
+        for restored in run_restored(aggregate, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &sums);
         }
-        for restored in run_restored(|_| assign(), &inputs, key_group_of) {
+        for restored in run_restored(assign, &inputs, key_group_of) {
             prop_assert_eq!(&restored, &each);
         }
     }

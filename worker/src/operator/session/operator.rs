@@ -1,0 +1,337 @@
+//! The operator of session windows. It collects rows in runs, flushes those to keyed state, and emits the sessions
+//! that a watermark closes.
+//!
+//! Runs are flushed at a checkpoint, when they fill their buffer, and before one of their sessions may close,
+//! which is about once in a gap.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use arrow::{
+    array::{
+        Array as _, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, TimestampMillisecondArray,
+        UInt32Array,
+    },
+    compute::{filter_record_batch, is_not_null, min, take_record_batch},
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    error::{DataFusionError, Result},
+    execution::memory_pool::MemoryReservation,
+    logical_expr::EmitTo,
+};
+use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
+
+use super::{
+    content::{Content, encoded_states, merged},
+    encoded_rows::EncodedRows,
+    runs::Runs,
+    sessions::Sessions,
+    store::{Detached, SessionRows, SessionStore},
+    stored_key::{key_columns, stored_keys},
+};
+use crate::{
+    evaluate::times::times,
+    late_rows::LateRows,
+    operator::traits::{Next, Operator},
+    state::{
+        Restored, Snapshot,
+        keyed::{KeyedState, KeyedStateOptions, TimeDomain},
+        local_disk::LocalDisk,
+        progress::Progress,
+    },
+    watermark::Watermark,
+};
+
+/// How many keys are loaded at a time.
+pub const STEP_KEYS: usize = 4 << 10;
+/// How many bytes of rows are decoded at a time.
+const STEP_BYTES: usize = 1 << 20;
+
+/// The configuration of a [`SessionWindows`] operator.
+pub struct Shape {
+    /// The longest pause between two rows of a session.
+    pub gap_ms: i64,
+    /// Index of the event-time column.
+    pub time: usize,
+    /// How to fill each column of `schema`. If sessions keep rows, an aggregate stands for an input column.
+    pub output: Vec<OutputColumn>,
+    pub schema: SchemaRef,
+    pub key_groups: u16,
+    /// Runs are flushed when they use more memory.
+    pub buffer_bytes: usize,
+}
+
+/// An aggregation over sessions, or the `SESSION` table function.
+pub struct SessionWindows {
+    pub(super) shape: Shape,
+    pub(super) content: Content,
+    runs: Runs,
+    buffer_memory: MemoryReservation,
+    pub(super) store: SessionStore,
+    pub(super) progress: Progress,
+    /// The watermark whose sessions are being emitted.
+    due: Option<Watermark>,
+    closed: Detached,
+}
+
+impl SessionWindows {
+    /// Creates the operator. Without a `disk`, all state stays in memory.
+    pub fn new(
+        shape: Shape,
+        content: Content,
+        disk: Option<LocalDisk>,
+        memory: MemoryReservation,
+    ) -> Result<Self> {
+        let Shape { gap_ms, key_groups, .. } = shape;
+        let buffer_memory = memory.new_empty();
+        let is_empty = |sessions: &Sessions| sessions.open.is_empty();
+        let state = KeyedState::new(KeyedStateOptions { is_empty, ttl: None, key_groups, disk, memory });
+        Ok(Self {
+            runs: Runs::new(&content.key_schema()?, gap_ms)?,
+            store: SessionStore { state, gap_ms, fields: content.row_fields() },
+            shape,
+            content,
+            buffer_memory,
+            progress: Progress::default(),
+            due: None,
+            closed: Detached::new(),
+        })
+    }
+
+    /// Drops the rows that join no open session, and whose own would be closed already. That depends on all
+    /// earlier rows of their keys, so the times of those go to keyed state first.
+    fn without_late_rows(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
+        let gap_ms = self.shape.gap_ms;
+        let times = times(batch.column(self.shape.time))?.values();
+        let is_behind = |row: usize| times[row].saturating_add(gap_ms) <= self.progress.fired_ms;
+        let ids = self.runs.key_ids(&self.content.keys(batch)?, times.len())?;
+        let behind =
+            BTreeSet::from_iter((0..ids.len()).filter(|row| is_behind(*row)).map(|row| ids[row] as u32));
+        let behind = Vec::from_iter(behind);
+        let keys = stored_keys(&self.runs.keys.take(&behind)?, behind.len(), self.shape.key_groups)?;
+        self.store.state.load(&keys)?;
+        let keys = BTreeMap::from_iter(behind.into_iter().map(|id| id as usize).zip(keys));
+        for (id, key) in &keys {
+            for times in self.runs.take_times(*id) {
+                self.store.add(key, times, &EncodedRows::default());
+            }
+        }
+        let mut is_kept = vec![true; ids.len()];
+        for (row, (id, &time_ms)) in ids.iter().zip(times).enumerate() {
+            let end_ms = match keys.get(id) {
+                None => time_ms.saturating_add(gap_ms),
+                Some(key) if is_behind(row) && !self.store.has_near(key, time_ms, gap_ms) => {
+                    is_kept[row] = false;
+                    continue;
+                }
+                Some(key) => self.store.add(key, time_ms..=time_ms, &EncodedRows::default()).end_ms,
+            };
+            self.runs.first_end_ms = self.runs.first_end_ms.min(end_ms);
+        }
+        let late =
+            UInt32Array::from(Vec::from_iter((0..ids.len() as u32).filter(|row| !is_kept[*row as usize])));
+        if !late.is_empty() {
+            self.progress.drop_late(&take_record_batch(batch, &late)?, self.shape.time)?;
+        }
+        self.store.state.fit_memory()?;
+        Ok(filter_record_batch(batch, &BooleanArray::from(is_kept))?)
+    }
+
+    fn reserve_or_flush(&mut self) -> Result<()> {
+        let bytes = self.runs.bytes() + self.content.bytes();
+        if bytes > self.shape.buffer_bytes || self.buffer_memory.try_resize(bytes).is_err() {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Moves all runs to keyed state.
+    fn flush(&mut self) -> Result<()> {
+        let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
+        let Runs { keys, all, .. } = std::mem::replace(&mut self.runs, empty);
+        self.buffer_memory.free();
+        if all.is_empty() {
+            return Ok(());
+        }
+        let mut contents = self.content.take(all.len())?.into_iter();
+        for runs in all.chunks(STEP_KEYS) {
+            let columns = keys.take(&Vec::from_iter(runs.iter().map(|run| run.key)))?;
+            let keys = stored_keys(&columns, runs.len(), self.shape.key_groups)?;
+            self.store.state.load(&keys)?;
+            let mut grown = Vec::new();
+            for ((key, run), rows) in keys.iter().zip(runs).zip(&mut contents) {
+                let added = self.store.add(key, run.first_ms..=run.last_ms, &rows);
+                if added.has_grown && self.content.kernel().is_some() {
+                    grown.push((key, run.first_ms));
+                }
+            }
+            let grown = grown
+                .into_iter()
+                .filter_map(|(key, time_ms)| self.store.detach_grown(key, time_ms))
+                .collect();
+            self.compact(grown)?;
+            self.store.state.fit_memory()?;
+        }
+        Ok(())
+    }
+
+    /// Merges the partial aggregates of each session into one, and puts that back.
+    fn compact(&mut self, mut grown: Detached) -> Result<()> {
+        while let Some(kernel) = self.content.kernel().filter(|_| !grown.is_empty()) {
+            let SessionRows { sessions, columns, row_sessions } =
+                self.store.read(&mut grown, STEP_BYTES, false)?;
+            let states =
+                encoded_states(merged(kernel, &columns, &row_sessions, sessions.len())?, sessions.len())?;
+            self.store.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
+            for ((key, session), rows) in sessions.iter().zip(&states) {
+                self.store.add(key, session.first_ms..=session.last_ms, rows);
+            }
+            self.store.state.fit_memory()?;
+        }
+        Ok(())
+    }
+
+    fn has_due_timers(&self, until_ms: i64) -> bool {
+        self.store.state.next_timer_ms(TimeDomain::Event).is_some_and(|time_ms| time_ms <= until_ms)
+    }
+
+    /// Closes some of the sessions that end at or before `until_ms`.
+    fn close_some(&mut self, until_ms: i64) -> Result<()> {
+        let keys = self.store.state.due_keys(TimeDomain::Event, until_ms)?;
+        let mut ids = Vec::new();
+        if !self.runs.all.is_empty() {
+            let columns = key_columns(self.runs.keys.schema(), keys.iter())?;
+            ids = self.runs.key_ids(&columns, keys.len())?;
+        }
+        for (at, key) in keys.into_iter().enumerate() {
+            let extended_from_ms = ids.get(at).map_or(i64::MAX, |id| self.runs.first_ms(*id));
+            self.store.close(key, until_ms, extended_from_ms, &mut self.closed);
+        }
+        self.closed.make_contiguous().sort_by_cached_key(|(_, session)| (session.last_ms, session.first_ms));
+        Ok(())
+    }
+
+    /// Returns the output of the first closed sessions.
+    fn next_output(&mut self) -> Result<RecordBatch> {
+        let kernel = self.content.kernel();
+        let SessionRows { sessions, mut columns, mut row_sessions } =
+            self.store.read(&mut self.closed, STEP_BYTES, kernel.is_none())?;
+        let mut keys = Vec::new();
+        if let Some(kernel) = kernel {
+            let accumulators = merged(kernel, &columns, &row_sessions, sessions.len())?.into_iter();
+            columns = accumulators
+                .map(|mut accumulator| accumulator.evaluate(EmitTo::All))
+                .collect::<Result<_>>()?;
+            keys = key_columns(kernel.key_schema(), sessions.iter().map(|(key, _)| key))?;
+            row_sessions = Vec::from_iter(0..sessions.len());
+        }
+        let Shape { output, schema, gap_ms, .. } = &self.shape;
+        let output = output.iter().zip(schema.fields()).map(|(output, field)| match output {
+            OutputColumn::Key(at) => keys.get(*at as usize).cloned(),
+            OutputColumn::Aggregate(at) => columns.get(*at as usize).cloned(),
+            OutputColumn::Bound(bound) => {
+                let times = row_sessions.iter().map(|at| &sessions[*at].1).map(|session| match bound {
+                    WindowBound::Start => session.first_ms,
+                    WindowBound::End => session.last_ms + gap_ms,
+                    WindowBound::Time => session.last_ms + gap_ms - 1,
+                });
+                let times = TimestampMillisecondArray::from_iter_values(times);
+                Some(Arc::new(times.with_data_type(field.data_type().clone())) as ArrayRef)
+            }
+        });
+        let output = output
+            .collect::<Option<_>>()
+            .ok_or_else(|| DataFusionError::Internal("a session lacks a column".to_owned()))?;
+        let options = RecordBatchOptions::new().with_row_count(Some(row_sessions.len()));
+        Ok(RecordBatch::try_new_with_options(Arc::clone(schema), output, &options)?)
+    }
+}
+
+impl Operator for SessionWindows {
+    fn process_batch(&mut self, mut batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+        let Shape { time, gap_ms, .. } = self.shape;
+        if batch.column(time).null_count() > 0 {
+            batch = filter_record_batch(&batch, &is_not_null(batch.column(time))?)?;
+        }
+        match min(times(batch.column(time))?).map(|first_ms| first_ms.saturating_add(gap_ms)) {
+            Some(end_ms) if end_ms <= self.progress.fired_ms => batch = self.without_late_rows(&batch)?,
+            Some(end_ms) => self.runs.first_end_ms = self.runs.first_end_ms.min(end_ms),
+            None => {}
+        }
+        if batch.num_rows() > 0 {
+            let keys = self.runs.key_ids(&self.content.keys(&batch)?, batch.num_rows())?;
+            let rows = keys.into_iter().zip(times(batch.column(time))?.values());
+            let runs = Vec::from_iter(rows.map(|(key, time_ms)| self.runs.add(key, *time_ms)));
+            self.content.add(&batch, &runs, self.runs.all.len())?;
+        }
+        self.reserve_or_flush()
+    }
+
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+        if self.runs.first_end_ms <= watermark.0 {
+            self.flush()?;
+        }
+        self.due = Some(watermark);
+        self.emit_more(next)
+    }
+
+    fn has_more(&self) -> bool {
+        self.due.is_some()
+    }
+
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        let Some(watermark) = self.due else { return Ok(()) };
+        let is_pending = |this: &Self| !this.closed.is_empty() || this.has_due_timers(watermark.0);
+        if is_pending(self) {
+            if self.closed.is_empty() {
+                self.close_some(watermark.0)?;
+            }
+            if !self.closed.is_empty() {
+                next.rows_in_parts(&self.next_output()?)?;
+            }
+            self.store.state.fit_memory()?;
+            // A flush could reuse the ids of pages that have not been read yet.
+            if self.closed.is_empty() {
+                self.reserve_or_flush()?;
+            }
+            if is_pending(self) {
+                return Ok(());
+            }
+        }
+        self.due = None;
+        self.progress.advance(watermark);
+        next.watermark(if watermark == Watermark::END {
+            watermark
+        } else {
+            Watermark(watermark.0.saturating_sub(1))
+        })
+    }
+
+    fn handle_memory_pressure(&mut self) -> Result<()> {
+        self.store.state.fit_memory()
+    }
+
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
+    }
+
+    fn late_rows(&self) -> u64 {
+        self.progress.late_rows()
+    }
+
+    fn snapshot(&mut self) -> Result<Snapshot> {
+        self.flush()?;
+        Ok(Snapshot { value: Some(self.stored_value()?), ..self.store.state.snapshot()? })
+    }
+
+    fn takes_state_in_parts(&self) -> bool {
+        true
+    }
+
+    fn restore(&mut self, restored: Restored) -> Result<()> {
+        self.restore_any_layout(restored)
+    }
+}

@@ -1,0 +1,94 @@
+//! Groups the newest rows into runs, so that keyed state is accessed for each run instead of each row.
+//!
+//! A run is a part of a session: successive rows of a key, each at most a gap from those before it.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use arrow::{array::ArrayRef, datatypes::SchemaRef};
+use datafusion::error::Result;
+
+use crate::state::key_table::KeyTable;
+
+const NO_RUN: u32 = u32::MAX;
+
+/// The runs that keyed state does not have yet, oldest first.
+pub struct Runs {
+    gap_ms: i64,
+    pub keys: KeyTable,
+    by_key: Vec<KeyRuns>,
+    pub all: Vec<Run>,
+    /// No session that has one of these runs ends earlier.
+    pub first_end_ms: i64,
+}
+
+#[derive(Clone, Copy)]
+struct KeyRuns {
+    newest: u32,
+    first_ms: i64,
+}
+
+/// The key's id and the times of a run.
+pub struct Run {
+    pub key: u32,
+    /// The key's run before this one, unless its times have been [taken](Runs::take_times).
+    previous: u32,
+    pub first_ms: i64,
+    pub last_ms: i64,
+}
+
+impl Runs {
+    pub fn new(keys: &SchemaRef, gap_ms: i64) -> Result<Self> {
+        let keys = KeyTable::new(Arc::clone(keys))?;
+        Ok(Self { gap_ms, keys, by_key: Vec::new(), all: Vec::new(), first_end_ms: i64::MAX })
+    }
+
+    /// Returns the id of each row's key.
+    pub fn key_ids(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
+        let ids = self.keys.intern(keys, rows)?.to_vec();
+        self.by_key.resize(self.keys.count(), KeyRuns { newest: NO_RUN, first_ms: i64::MAX });
+        Ok(ids)
+    }
+
+    /// Adds a row, and returns the index of its run.
+    #[inline]
+    pub fn add(&mut self, key: usize, time_ms: i64) -> usize {
+        let runs = &mut self.by_key[key];
+        runs.first_ms = runs.first_ms.min(time_ms);
+        match self.all.get_mut(runs.newest as usize) {
+            Some(run)
+                if run.first_ms <= time_ms.saturating_add(self.gap_ms)
+                    && time_ms <= run.last_ms.saturating_add(self.gap_ms) =>
+            {
+                run.first_ms = run.first_ms.min(time_ms);
+                run.last_ms = run.last_ms.max(time_ms);
+            }
+            _ => {
+                let previous = std::mem::replace(&mut runs.newest, self.all.len() as u32);
+                self.all.push(Run { key: key as u32, previous, first_ms: time_ms, last_ms: time_ms });
+            }
+        }
+        runs.newest as usize
+    }
+
+    /// Returns the time of the key's earliest row, or `i64::MAX`.
+    pub fn first_ms(&self, key: usize) -> i64 {
+        self.by_key[key].first_ms
+    }
+
+    /// Returns the times of the key's runs that may have changed since the last call, oldest first.
+    pub fn take_times(&mut self, key: usize) -> Vec<RangeInclusive<i64>> {
+        let mut times = Vec::new();
+        let mut at = self.by_key[key].newest;
+        while let Some(run) = self.all.get_mut(at as usize) {
+            times.push(run.first_ms..=run.last_ms);
+            at = std::mem::replace(&mut run.previous, NO_RUN);
+        }
+        times.reverse();
+        times
+    }
+
+    /// Returns the memory used, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.keys.bytes() + size_of_val(&self.by_key[..]) + size_of_val(&self.all[..])
+    }
+}
