@@ -46,10 +46,20 @@ impl Unnesting {
         batch: &'a RecordBatch,
         batch_rows: usize,
     ) -> impl Iterator<Item = Result<RecordBatch>> + 'a {
+        self.expand_from(batch, batch_rows, (0, 0)).map(|(rows, _)| rows)
+    }
+
+    /// Like [`Self::expand`], from a row and a position in its arrays on. Each batch comes with the start of the
+    /// next.
+    pub fn expand_from<'a>(
+        &'a self,
+        batch: &'a RecordBatch,
+        batch_rows: usize,
+        (mut row, mut item): (usize, usize),
+    ) -> impl Iterator<Item = (Result<RecordBatch>, (usize, usize))> + 'a {
         let arrays: Vec<_> = self.arrays.iter().map(|at| batch.column(*at).as_list::<i32>()).collect();
         let kept = (0..batch.num_columns()).filter(|at| !self.arrays.contains(at));
         let wide = WideRows::of(kept.map(|at| batch.column(at)));
-        let (mut row, mut item) = (0, 0);
         std::iter::from_fn(move || {
             let (mut rows, mut items, mut bytes) = (Vec::new(), Vec::new(), 0);
             while row < batch.num_rows() && rows.len() < batch_rows && bytes < COPIED_BYTES_MAX {
@@ -61,7 +71,7 @@ impl Unnesting {
                 bytes += count * wide.bytes(row);
                 (row, item) = if item + count == length { (row + 1, 0) } else { (row, item + count) };
             }
-            (!rows.is_empty()).then(|| self.take(batch, &rows.into(), &items))
+            (!rows.is_empty()).then(|| (self.take(batch, &rows.into(), &items), (row, item)))
         })
     }
 

@@ -1,12 +1,18 @@
 //! The operator chain of a streaming vertex. The task feeds it rows, watermarks and timer calls, and sends
 //! its output downstream.
+//!
+//! Every call returns a bounded part of the output. The task takes the rest with [`Chain::emit_more`] before it
+//! makes another.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::Range,
+};
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::error::Result;
 
-use super::traits::{Element, Next, Operator, PairOperator, Side, SplitChange};
+use super::traits::{Element, Next, Operator, PairOperator, Side, SplitChange, process};
 use crate::{
     late_rows::LateOutput,
     state::{Restored, Snapshot, key_group::KeyGroup},
@@ -18,14 +24,46 @@ pub struct Chain {
     /// The two-input operator at the head, with its state uid.
     pub(super) pair: Option<(String, Box<dyn PairOperator>)>,
     /// The state uid of each of `operators`; empty for a stateless one.
-    pub(super) uids: Vec<String>,
-    pub(super) operators: Vec<Box<dyn Operator>>,
+    uids: Vec<String>,
+    operators: Vec<Box<dyn Operator>>,
+    /// For each of `operators`, the input that waits until its pending output has been taken.
+    queues: Vec<VecDeque<Element>>,
+    /// A call to all operators that waits likewise, and the first operator that has not had it.
+    pending_call: Option<(Call, usize)>,
     pub(super) schema: SchemaRef,
     /// Collects the late rows of all operators, if the job has a late-rows table.
     pub(super) late: Option<LateOutput>,
 }
 
+/// What every operator is told, in chain order.
+#[derive(Clone, Copy)]
+enum Call {
+    Split(SplitChange),
+    BeforeBarrier,
+    Wake { now_ms: i64 },
+}
+
 impl Chain {
+    /// Creates a chain without operators for rows of `schema`.
+    pub(super) fn new(schema: SchemaRef, late: Option<LateOutput>) -> Self {
+        Self {
+            pair: None,
+            uids: Vec::new(),
+            operators: Vec::new(),
+            queues: Vec::new(),
+            pending_call: None,
+            schema,
+            late,
+        }
+    }
+
+    /// Appends an operator.
+    pub(super) fn push(&mut self, uid: String, operator: Box<dyn Operator>) {
+        self.uids.push(uid);
+        self.operators.push(operator);
+        self.queues.push(VecDeque::new());
+    }
+
     /// Returns the output schema of the last operator.
     pub fn schema(&self) -> &SchemaRef {
         &self.schema
@@ -33,7 +71,7 @@ impl Chain {
 
     /// Processes a batch and appends the output to `out`. A one-input chain ignores `side`.
     pub fn rows(&mut self, side: Side, batch: RecordBatch, out: &mut Vec<Element>) -> Result<()> {
-        let mut next = Next::new(&mut self.operators, out);
+        let mut next = Next::with_queues(&mut self.operators, &mut self.queues, out);
         match &mut self.pair {
             Some((_, pair)) => pair.process_batch(side, batch, &mut next),
             None => next.rows(batch),
@@ -42,7 +80,7 @@ impl Chain {
 
     /// Processes a watermark and appends the output to `out`.
     pub fn watermark(&mut self, watermark: Watermark, out: &mut Vec<Element>) -> Result<()> {
-        let mut next = Next::new(&mut self.operators, out);
+        let mut next = Next::with_queues(&mut self.operators, &mut self.queues, out);
         match &mut self.pair {
             Some((_, pair)) => pair.handle_watermark(watermark, &mut next),
             None => next.watermark(watermark),
@@ -53,30 +91,39 @@ impl Chain {
     /// it returns `false` before passing in more input.
     pub fn emit_more(&mut self, out: &mut Vec<Element>) -> Result<bool> {
         // Start downstream: an operator must drain its pending output before it receives more input.
-        if let Some(at) = self.operators.iter().rposition(|operator| operator.has_more()) {
-            let (upto, rest) = self.operators.split_at_mut(at + 1);
-            upto[at].emit_more(&mut Next::new(rest, out))?;
+        if let Some(at) = self.last_pending() {
+            let input = if self.operators[at].has_more() { None } else { self.queues[at].pop_front() };
+            let (operator, mut next) = self.operator(at, out);
+            match input {
+                Some(element) => process(operator, element, &mut next)?,
+                None => operator.emit_more(&mut next)?,
+            }
             return Ok(true);
         }
+        if let Some((call, first)) = self.pending_call.take() {
+            return self.call_each(call, first, out).map(|()| true);
+        }
         match self.pair.as_mut().filter(|(_, pair)| pair.has_more()) {
-            Some((_, pair)) => pair.emit_more(&mut Next::new(&mut self.operators, out)).map(|()| true),
+            Some((_, pair)) => pair
+                .emit_more(&mut Next::with_queues(&mut self.operators, &mut self.queues, out))
+                .map(|()| true),
             None => Ok(false),
         }
     }
 
     /// Signals that the input is idle, so downstream watermarks need not wait for it.
     pub fn idle(&mut self, out: &mut Vec<Element>) -> Result<()> {
-        Next::new(&mut self.operators, out).idle()
+        Next::with_queues(&mut self.operators, &mut self.queues, out).idle()
     }
 
     /// Notifies every operator that a source split has changed its status.
     pub fn split(&mut self, split: SplitChange, out: &mut Vec<Element>) -> Result<()> {
-        self.each(out, |operator, next| operator.handle_split(split, next))
+        self.call_each(Call::Split(split), 0, out)
     }
 
     /// Flushes buffered rows that are not part of checkpointed state into `out`.
     pub fn before_barrier(&mut self, out: &mut Vec<Element>) -> Result<()> {
-        self.each(out, |operator, next| operator.before_barrier(next))
+        self.call_each(Call::BeforeBarrier, 0, out)
     }
 
     /// Makes every operator spill the state that exceeds its current budget.
@@ -117,11 +164,11 @@ impl Chain {
     /// skipped.
     pub fn poll_lookups(&mut self, out: &mut Vec<Element>) -> Result<()> {
         for at in (0..self.operators.len()).rev() {
-            let (upto, rest) = self.operators.split_at_mut(at + 1);
-            if rest.iter().any(|operator| operator.is_full()) {
+            if self.operators[at + 1..].iter().any(|operator| operator.is_full()) {
                 break;
             }
-            upto[at].poll_lookups(&mut Next::new(rest, out))?;
+            let (operator, mut next) = self.operator(at, out);
+            operator.poll_lookups(&mut next)?;
         }
         Ok(())
     }
@@ -133,10 +180,7 @@ impl Chain {
 
     /// Fires the processing-time timers that are due at `now_ms`.
     pub fn wake(&mut self, now_ms: i64, out: &mut Vec<Element>) -> Result<()> {
-        self.each(out, |operator, next| match operator.wake_at_ms() {
-            Some(at_ms) if at_ms <= now_ms => operator.handle_timer(now_ms, next),
-            _ => Ok(()),
-        })
+        self.call_each(Call::Wake { now_ms }, 0, out)
     }
 
     /// Returns the uid and a state snapshot of each operator, in chain order.
@@ -166,6 +210,7 @@ impl Chain {
         }
         let count = last.map_or(0, |last| last + 1);
         self.operators.drain(..count);
+        self.queues.drain(..count);
         let pair = self.pair.take().map(|(uid, _)| uid);
         self.uids.drain(..count).chain(pair).filter(|uid| !uid.is_empty()).collect()
     }
@@ -208,17 +253,80 @@ impl Chain {
             .try_for_each(|(uid, operator)| operator.restore(restored(uid)))
     }
 
-    /// Calls each operator in chain order, so an operator has processed its predecessor's output before its
-    /// own call.
-    fn each(
-        &mut self,
-        out: &mut Vec<Element>,
-        mut call: impl FnMut(&mut dyn Operator, &mut Next<'_>) -> Result<()>,
-    ) -> Result<()> {
-        for at in 0..self.operators.len() {
-            let (upto, rest) = self.operators.split_at_mut(at + 1);
-            call(upto[at].as_mut(), &mut Next::new(rest, out))?;
+    /// Calls the operators from `first` on. Each has processed its predecessor's output before its own call.
+    fn call_each(&mut self, call: Call, first: usize, out: &mut Vec<Element>) -> Result<()> {
+        for at in first..self.operators.len() {
+            if self.last_pending().is_some() {
+                self.pending_call = Some((call, at));
+                break;
+            }
+            let (operator, mut next) = self.operator(at, out);
+            match call {
+                Call::Split(split) => operator.handle_split(split, &mut next)?,
+                Call::BeforeBarrier => operator.before_barrier(&mut next)?,
+                Call::Wake { now_ms } if operator.wake_at_ms().is_some_and(|at_ms| at_ms <= now_ms) => {
+                    operator.handle_timer(now_ms, &mut next)?;
+                }
+                Call::Wake { .. } => {}
+            }
         }
         Ok(())
+    }
+
+    /// Returns the last operator with pending output or queued input.
+    fn last_pending(&self) -> Option<usize> {
+        (0..self.operators.len()).rfind(|at| self.operators[*at].has_more() || !self.queues[*at].is_empty())
+    }
+
+    /// Returns an operator and its output.
+    fn operator<'a>(&'a mut self, at: usize, out: &'a mut Vec<Element>) -> (&'a mut dyn Operator, Next<'a>) {
+        let (upto, rest) = self.operators.split_at_mut(at + 1);
+        (upto[at].as_mut(), Next::with_queues(rest, &mut self.queues[at + 1..], out))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operator::testing::{batch, rows_of, schema};
+
+    /// Emits each batch ten times, one at a time. Before a barrier, it emits two batches at once.
+    struct Repeat {
+        id: i64,
+        pending: Vec<RecordBatch>,
+    }
+
+    impl Operator for Repeat {
+        fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+            self.pending = vec![batch; 10];
+            Ok(())
+        }
+
+        fn has_more(&self) -> bool {
+            !self.pending.is_empty()
+        }
+
+        fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+            next.rows(self.pending.pop().unwrap())
+        }
+
+        fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
+            (0..2).try_for_each(|at| next.rows(batch(&schema(&["id"], "t"), &[[self.id, at]])))
+        }
+    }
+
+    #[test]
+    fn operators_that_multiply_rows_emit_in_order_and_in_bounded_parts() {
+        let mut chain = Chain::new(schema(&["id"], "t"), None);
+        (0..3).for_each(|id| chain.push(String::new(), Box::new(Repeat { id, pending: Vec::new() })));
+        let mut out = Vec::new();
+        let mut rows = Vec::new();
+        chain.before_barrier(&mut out).unwrap();
+        while chain.emit_more(&mut out).unwrap() {
+            assert!(out.len() <= 2, "{} batches at once", out.len());
+            rows.extend(rows_of(&std::mem::take(&mut out)));
+        }
+        assert_eq!(rows.len(), 222);
+        assert!(rows.is_sorted());
     }
 }

@@ -1,7 +1,7 @@
 //! The traits that streaming operators implement, and [`Next`], through which an operator emits to the rest
 //! of its chain.
 
-use std::ops::Range;
+use std::{collections::VecDeque, ops::Range};
 
 use arrow::array::RecordBatch;
 use datafusion::error::Result;
@@ -198,13 +198,25 @@ pub trait PairOperator: Send {
 /// The downstream part of a chain, into which an operator emits. It corresponds to Flink's `Output`.
 pub struct Next<'a> {
     operators: &'a mut [Box<dyn Operator>],
+    /// For each operator, the input that waits until its pending output has been taken.
+    queues: &'a mut [VecDeque<Element>],
     out: &'a mut Vec<Element>,
 }
 
 impl<'a> Next<'a> {
-    /// Creates an output that runs `operators` in order and appends their result to `out`.
+    /// Creates an output that runs `operators` in order and appends their result to `out`. An operator's
+    /// pending output is appended whole before it gets more input.
     pub fn new(operators: &'a mut [Box<dyn Operator>], out: &'a mut Vec<Element>) -> Self {
-        Self { operators, out }
+        Self::with_queues(operators, &mut [], out)
+    }
+
+    /// Creates an output that leaves pending output to the caller, and queues input for an operator that has any.
+    pub(super) fn with_queues(
+        operators: &'a mut [Box<dyn Operator>],
+        queues: &'a mut [VecDeque<Element>],
+        out: &'a mut Vec<Element>,
+    ) -> Self {
+        Self { operators, queues, out }
     }
 
     /// Emits a batch, unless it is empty.
@@ -212,13 +224,7 @@ impl<'a> Next<'a> {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        match first(self.operators, self.out)? {
-            Some((first, rest)) => first.process_batch(batch, &mut Next::new(rest, self.out)),
-            None => {
-                self.out.push(Element::Rows(batch));
-                Ok(())
-            }
-        }
+        self.emit(Element::Rows(batch))
     }
 
     /// Emits any number of rows, in batches of the usual size.
@@ -230,37 +236,36 @@ impl<'a> Next<'a> {
 
     /// Emits a watermark to the next operator.
     pub fn watermark(&mut self, watermark: Watermark) -> Result<()> {
-        match first(self.operators, self.out)? {
-            Some((first, rest)) => first.handle_watermark(watermark, &mut Next::new(rest, self.out)),
-            None => {
-                self.out.push(Element::Watermark(watermark));
-                Ok(())
-            }
-        }
+        self.emit(Element::Watermark(watermark))
     }
 
     /// Signals idleness to the next operator.
     pub fn idle(&mut self) -> Result<()> {
-        match first(self.operators, self.out)? {
-            Some((first, rest)) => first.handle_idle(&mut Next::new(rest, self.out)),
-            None => {
-                self.out.push(Element::Idle);
-                Ok(())
-            }
+        self.emit(Element::Idle)
+    }
+
+    fn emit(&mut self, element: Element) -> Result<()> {
+        let Some((first, rest)) = self.operators.split_first_mut() else {
+            self.out.push(element);
+            return Ok(());
+        };
+        if let Some(queue) = self.queues.first_mut().filter(|queue| !queue.is_empty() || first.has_more()) {
+            queue.push_back(element);
+            return Ok(());
         }
+        let mut next = Next::with_queues(rest, self.queues.get_mut(1..).unwrap_or_default(), self.out);
+        while first.has_more() {
+            first.emit_more(&mut next)?;
+        }
+        process(first.as_mut(), element, &mut next)
     }
 }
 
-/// Splits off the first operator, after draining its pending output so that it can accept input.
-fn first<'a>(
-    operators: &'a mut [Box<dyn Operator>],
-    out: &mut Vec<Element>,
-) -> Result<Option<FirstAndRest<'a>>> {
-    let Some((first, rest)) = operators.split_first_mut() else { return Ok(None) };
-    while first.has_more() {
-        first.emit_more(&mut Next::new(rest, out))?;
+/// Passes an element to an operator that has no pending output.
+pub(super) fn process(operator: &mut dyn Operator, element: Element, next: &mut Next<'_>) -> Result<()> {
+    match element {
+        Element::Rows(batch) => operator.process_batch(batch, next),
+        Element::Watermark(watermark) => operator.handle_watermark(watermark, next),
+        Element::Idle => operator.handle_idle(next),
     }
-    Ok(Some((first, rest)))
 }
-
-type FirstAndRest<'a> = (&'a mut Box<dyn Operator>, &'a mut [Box<dyn Operator>]);

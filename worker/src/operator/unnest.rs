@@ -17,24 +17,39 @@ pub struct Unnest {
     /// `None` if only DataFusion can run the plan.
     unnesting: Option<Unnesting>,
     schema: SchemaRef,
+    /// A batch with more output, and where that starts.
+    pending: Option<(RecordBatch, (usize, usize))>,
 }
 
 impl Unnest {
     /// Creates the operator, whose rows have `schema`.
     pub fn new(plan: SubPlan, schema: SchemaRef) -> Self {
-        Self { unnesting: Unnesting::of(plan.plan().as_ref()), plan, schema }
+        Self { unnesting: Unnesting::of(plan.plan().as_ref()), plan, schema, pending: None }
     }
 }
 
 impl Operator for Unnest {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let plan = self.plan.plan();
-        let Some(unnesting) = &self.unnesting else {
+        if self.unnesting.is_none() {
             return self.plan.run(plan, vec![vec![batch]])?.into_iter().try_for_each(|rows| next.rows(rows));
+        }
+        self.pending = Some((with_schema(&batch, &plan.children()[0].schema())?, (0, 0)));
+        self.emit_more(next)
+    }
+
+    fn has_more(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        let (Some(unnesting), Some((batch, start))) = (&self.unnesting, self.pending.take()) else {
+            return Ok(());
         };
-        let batch = with_schema(&batch, &plan.children()[0].schema())?;
-        unnesting
-            .expand(&batch, BATCH_ROWS)
-            .try_for_each(|rows| next.rows(with_schema(&rows?, &self.schema)?))
+        let Some((rows, rest)) = unnesting.expand_from(&batch, BATCH_ROWS, start).next() else {
+            return Ok(());
+        };
+        self.pending = (rest.0 < batch.num_rows()).then_some((batch, rest));
+        next.rows(with_schema(&rows?, &self.schema)?)
     }
 }

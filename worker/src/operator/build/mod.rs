@@ -150,7 +150,7 @@ impl BuildContext<'_> {
 
     fn empty_chain(&self, schema: SchemaRef) -> Chain {
         let late = self.keeps_late.then(LateOutput::default);
-        Chain { pair: None, uids: Vec::new(), operators: Vec::new(), schema, late }
+        Chain::new(schema, late)
     }
 
     /// Creates an operator's late-row output. `ahead_ms` is 1 for window operators: they track progress by
@@ -173,8 +173,7 @@ impl BuildContext<'_> {
                 );
                 operator.set_late_output(self.late_rows(&spec.name, i64::from(by_windows), output));
             }
-            chain.operators.push(operator);
-            chain.uids.push(spec.uid.clone());
+            chain.push(spec.uid.clone(), operator);
             chain.schema = schema;
         }
         Ok(chain)

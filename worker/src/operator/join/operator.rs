@@ -5,7 +5,7 @@
 //! 0 is the left input and side 1 the right. A row's weight is its multiplicity in the changelog; a negative
 //! weight retracts it.
 
-use std::{ops::Range, sync::Arc};
+use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use arrow::{
     array::{
@@ -90,7 +90,26 @@ pub struct Join {
     pub(super) overflow: Overflow,
     pub(super) key_groups: u16,
     own_key_groups: Range<KeyGroup>,
+    /// The batch whose output is not complete.
+    probe: Option<Probe>,
+    /// The parts of the input batch that follow it, last first, each with its side.
+    waiting: Vec<(usize, RecordBatch)>,
     pub(super) memory: MemoryReservation,
+}
+
+/// A batch that is being joined, and how far its output has come.
+struct Probe {
+    side: usize,
+    incoming: Incoming,
+    keys: Vec<usize>,
+    /// The result of [`Join::signs_by_key`].
+    signs: Vec<(usize, i64)>,
+    /// The other side's rows that are emitted on their own before anything else, with their weights.
+    singles: VecDeque<(u32, i64)>,
+    /// The incoming row to pair next, and the stored row to start at if it has had some of its pairs.
+    next_pair: (usize, Option<u32>),
+    is_paired: bool,
+    matches: Matches,
 }
 
 /// Candidate pairs, as indices of an incoming row and of a stored row of the other side.
@@ -162,6 +181,8 @@ impl Join {
             overflow: Overflow::default(),
             key_groups,
             own_key_groups: 0..key_groups,
+            probe: None,
+            waiting: Vec::new(),
             memory,
         })
     }
@@ -176,63 +197,78 @@ impl Join {
         self.single_rows != [SingleRows::Ignored; 2]
     }
 
-    /// Joins and stores a batch. Returns it without the rows whose NULL key cannot match. `next` is `None`
+    /// Emits the next part of the output for a batch, and stores the batch after the last. `next` is `None`
     /// during a restore, which emits nothing.
-    fn process(
+    fn step(&mut self, mut next: Option<&mut Next<'_>>) -> Result<()> {
+        if self.probe.is_none()
+            && let Some((side, batch)) = self.waiting.pop()
+        {
+            self.probe = self.begin(side, &batch, next.as_deref_mut())?;
+        }
+        let Some(mut probe) = self.probe.take() else { return Ok(()) };
+        self.emit_next_singles(&mut probe, next.as_deref_mut())?;
+        if probe.singles.is_empty() && !probe.is_paired {
+            let pairs = self.next_pairs(&mut probe);
+            self.emit_pairs(probe.side, &probe.incoming, pairs, &mut probe.matches, next.as_deref_mut())?;
+            if probe.is_paired
+                && let Some(next) = next.as_deref_mut()
+            {
+                self.emit_singles_after_pairs(&mut probe, next)?;
+            }
+        }
+        if !probe.singles.is_empty() || !probe.is_paired {
+            self.probe = Some(probe);
+            return Ok(());
+        }
+        self.touched.take();
+        let Probe { side, incoming, keys, matches, .. } = probe;
+        if !keys.is_empty() {
+            let match_counts: &[i64] = if self.counts_matches() { &matches.incoming } else { &[] };
+            self.sides[side].apply(&incoming, &keys, match_counts)?;
+        }
+        if next.is_some() {
+            self.sides[side].log_changes(incoming.matchable)?;
+        }
+        // A restored chunk must be in the state log before a first spill.
+        if next.is_some() || !self.waiting.is_empty() { self.reserve_or_spill() } else { Ok(()) }
+    }
+
+    /// Returns whether rows need a match count each, because their key does not tell whether they have a match.
+    fn counts_matches(&self) -> bool {
+        self.filter.is_some() && self.emits_single_rows()
+    }
+
+    /// Loads the spilled rows that a batch needs. If those are too many, it lets the batch wait in halves.
+    fn begin(
         &mut self,
         side: usize,
         batch: &RecordBatch,
-        mut next: Option<&mut Next<'_>>,
-    ) -> Result<RecordBatch> {
+        next: Option<&mut Next<'_>>,
+    ) -> Result<Option<Probe>> {
         let incoming = self.sides[side].incoming(batch, self.nulls_equal)?;
         let rows = incoming.rows.num_rows();
         let known = self.keys.count();
         let keys = self.keys.intern(&incoming.keys, rows)?.to_vec();
         let count = self.keys.count();
         self.sides.iter_mut().for_each(|side| side.resize(count));
-        let counts_matches = self.filter.is_some() && self.emits_single_rows();
-        let emits_pairs = self.emits_pairs && next.is_some();
+        let needs_pairs = self.counts_matches() || (self.emits_pairs && next.is_some());
         let changes_others =
             self.filter.is_none() && self.single_rows[1 - side] != SingleRows::Ignored && next.is_some();
-        if !self.load(side, &incoming, &keys, known, counts_matches || emits_pairs || changes_others)? {
-            // The batch needs too many spilled rows at once, so process it in halves.
+        if !self.load(side, &incoming, &keys, known, needs_pairs || changes_others)? {
             let half = batch.num_rows() / 2;
-            for part in [batch.slice(0, half), batch.slice(half, batch.num_rows() - half)] {
-                self.process(side, &part, next.as_deref_mut())?;
-                self.reserve_or_spill()?;
-            }
-            return Ok(incoming.matchable);
+            self.waiting
+                .extend([(side, batch.slice(half, batch.num_rows() - half)), (side, batch.slice(0, half))]);
+            return Ok(None);
         }
-        if let (Some((rows, weights)), Some(next)) = (&incoming.null_key_rows, next.as_deref_mut()) {
+        if let (Some((rows, weights)), Some(next)) = (&incoming.null_key_rows, next) {
             self.emit_null_key_rows(side, rows, weights, next)?;
-        }
-        if rows == 0 {
-            return Ok(incoming.matchable);
         }
         // An upsert sink would delete the new row if the retraction of its predecessor came in a later batch.
         let signs = if changes_others { self.signs_by_key(side, &incoming, &keys) } else { Vec::new() };
-        if let Some(next) = next.as_deref_mut() {
-            self.emit_by_key(1 - side, &signs, -1, next)?;
-        }
-        let mut match_counts = Vec::new();
-        if counts_matches || emits_pairs {
-            let matches = self.probe(side, &incoming, &keys, next.as_deref_mut())?;
-            if counts_matches {
-                if let Some(next) = next.as_deref_mut() {
-                    self.emit_by_match_counts(side, &incoming, &matches, next)?;
-                }
-                match_counts = matches.incoming;
-            }
-        }
-        if self.filter.is_none()
-            && let Some(next) = next
-        {
-            let other = &self.sides[1 - side];
-            self.emit_incoming_singles(side, &incoming, |row| other.total(keys[row]) > 0, next)?;
-            self.emit_by_key(1 - side, &signs, 1, next)?;
-        }
-        self.sides[side].apply(&incoming, &keys, &match_counts)?;
-        Ok(incoming.matchable)
+        let singles = self.singles_by_key(1 - side, &signs, -1);
+        let next_pair = (if needs_pairs { 0 } else { rows }, None);
+        let matches = Matches { incoming: vec![0; rows], before: Vec::new() };
+        Ok(Some(Probe { side, incoming, keys, signs, singles, next_pair, is_paired: false, matches }))
     }
 
     /// Rebuilds the key table if many keys have no rows.
@@ -264,46 +300,26 @@ impl Join {
         self.emit_singles(side, rows.columns().to_vec(), weights, false, next)
     }
 
-    /// Pairs the incoming rows with the other side's rows, emits the pairs, and counts matches.
-    fn probe(
-        &mut self,
-        side: usize,
-        incoming: &Incoming,
-        keys: &[usize],
-        mut next: Option<&mut Next<'_>>,
-    ) -> Result<Matches> {
-        let mut matches = Matches { incoming: vec![0; keys.len()], before: Vec::new() };
+    /// Returns the next candidate pairs, as many as fit into a batch.
+    fn next_pairs(&self, probe: &mut Probe) -> Pairs {
+        let other = &self.sides[1 - probe.side];
         let mut pairs = Pairs::default();
-        for (row, key) in keys.iter().enumerate() {
-            let mut from = 0;
-            loop {
-                let other = &self.sides[1 - side];
-                let weight = changelog::weight(&incoming.weights, row);
-                let room = BATCH_ROWS - pairs.len();
-                let mut taken = 0;
-                // The pairs of a key with many rows span several batches.
-                for stored in other.with_key(*key).skip(from).take(room) {
-                    pairs.incoming.push(row as u32);
-                    pairs.stored.push(stored);
-                    pairs.weights.push(weight * other.weight(stored));
-                    taken += 1;
+        let (first_row, mut first_stored) = probe.next_pair;
+        for (row, key) in probe.keys.iter().enumerate().skip(first_row) {
+            let Some(first) = first_stored.take().or_else(|| other.with_key(*key).next()) else { continue };
+            let weight = changelog::weight(&probe.incoming.weights, row);
+            for stored in other.live_from(first) {
+                if pairs.len() == BATCH_ROWS {
+                    probe.next_pair = (row, Some(stored));
+                    return pairs;
                 }
-                from += taken;
-                if pairs.len() < BATCH_ROWS {
-                    break;
-                }
-                self.emit_pairs(
-                    side,
-                    incoming,
-                    std::mem::take(&mut pairs),
-                    &mut matches,
-                    next.as_deref_mut(),
-                )?;
+                pairs.incoming.push(row as u32);
+                pairs.stored.push(stored);
+                pairs.weights.push(weight * other.weight(stored));
             }
         }
-        self.emit_pairs(side, incoming, pairs, &mut matches, next)?;
-        self.touched.take();
-        Ok(matches)
+        probe.is_paired = true;
+        pairs
     }
 
     /// Materializes candidate pairs, applies the filter, and emits the pairs that pass.
@@ -376,25 +392,22 @@ impl Join {
         }
     }
 
-    /// Emits single rows for a join with a filter, which needs a match count per row.
-    fn emit_by_match_counts(
-        &self,
-        side: usize,
-        incoming: &Incoming,
-        matches: &Matches,
-        next: &mut Next<'_>,
-    ) -> Result<()> {
-        self.emit_incoming_singles(side, incoming, |row| matches.incoming[row] > 0, next)?;
+    /// Emits the incoming single rows, and starts on the stored rows whose output the batch changes.
+    fn emit_singles_after_pairs(&self, probe: &mut Probe, next: &mut Next<'_>) -> Result<()> {
+        let side = probe.side;
         let other = &self.sides[1 - side];
-        if self.single_rows[1 - side] == SingleRows::Ignored {
-            return Ok(());
+        if self.filter.is_none() {
+            self.emit_incoming_singles(side, &probe.incoming, |row| other.total(probe.keys[row]) > 0, next)?;
+            probe.singles = self.singles_by_key(1 - side, &probe.signs, 1);
+        } else {
+            self.emit_incoming_singles(side, &probe.incoming, |row| probe.matches.incoming[row] > 0, next)?;
+            let changed = probe.matches.before.iter().filter_map(|(row, before)| {
+                let sign = self.sign(1 - side, *before, other.match_counts[*row as usize])?;
+                Some((*row, sign * other.weight(*row)))
+            });
+            probe.singles = changed.collect();
         }
-        let changed = matches.before.iter().filter_map(|(row, before)| {
-            let sign = self.sign(1 - side, *before, other.match_counts[*row as usize])?;
-            Some((*row, sign * other.weight(*row)))
-        });
-        let (rows, weights): (Vec<u32>, Vec<i64>) = changed.unzip();
-        self.emit_stored_singles(1 - side, &rows, weights, next)
+        self.emit_next_singles(probe, Some(next))
     }
 
     /// Returns the keys whose rows on the other side gain their first match or lose their last, each with its
@@ -416,26 +429,12 @@ impl Join {
         signs.collect()
     }
 
-    /// Emits or retracts the single rows of those keys that have the sign `wanted`.
-    fn emit_by_key(
-        &self,
-        side: usize,
-        signs: &[(usize, i64)],
-        wanted: i64,
-        next: &mut Next<'_>,
-    ) -> Result<()> {
-        let (stored, mut rows, mut weights) = (&self.sides[side], Vec::new(), Vec::new());
-        for (key, sign) in signs.iter().filter(|(_, sign)| *sign == wanted) {
-            for row in stored.with_key(*key) {
-                rows.push(row);
-                weights.push(sign * stored.weight(row));
-            }
-            if rows.len() >= BATCH_ROWS {
-                self.emit_stored_singles(side, &rows, std::mem::take(&mut weights), next)?;
-                rows.clear();
-            }
-        }
-        self.emit_stored_singles(side, &rows, weights, next)
+    /// Returns the rows of those keys that have the sign `wanted`, with their weights in the output.
+    fn singles_by_key(&self, side: usize, signs: &[(usize, i64)], wanted: i64) -> VecDeque<(u32, i64)> {
+        let stored = &self.sides[side];
+        let rows =
+            signs.iter().filter(|(_, sign)| *sign == wanted).flat_map(|(key, _)| stored.with_key(*key));
+        rows.map(|row| (row, wanted * stored.weight(row))).collect()
     }
 
     /// Returns 1 to emit a row or -1 to retract it when its match count goes from `before` to `after`. For
@@ -484,18 +483,13 @@ impl Join {
         Ok(())
     }
 
-    /// Emits or retracts stored rows that gained their first match or lost their last.
-    fn emit_stored_singles(
-        &self,
-        side: usize,
-        rows: &[u32],
-        weights: Vec<i64>,
-        next: &mut Next<'_>,
-    ) -> Result<()> {
-        if rows.is_empty() {
-            return Ok(());
-        }
-        let columns = self.sides[side].take(rows)?;
+    /// Emits or retracts a batch of the stored rows that gained their first match or lost their last.
+    fn emit_next_singles(&self, probe: &mut Probe, next: Option<&mut Next<'_>>) -> Result<()> {
+        let count = probe.singles.len().min(BATCH_ROWS);
+        let (rows, weights): (Vec<u32>, Vec<i64>) = probe.singles.drain(..count).unzip();
+        let Some(next) = next.filter(|_| count > 0) else { return Ok(()) };
+        let side = 1 - probe.side;
+        let columns = self.sides[side].take(&rows)?;
         if self.single_rows[side] == SingleRows::Marked {
             let negated = weights.iter().map(|weight| -weight).collect();
             self.emit_singles(side, columns.clone(), negated, false, next)?;
@@ -535,11 +529,17 @@ impl Join {
 
 impl PairOperator for Join {
     fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let side = side as usize;
         self.sides.iter_mut().try_for_each(SideRows::sweep_expired)?;
-        let matchable = self.process(side, &batch, Some(next))?;
-        self.sides[side].log_changes(matchable)?;
-        self.reserve_or_spill()
+        self.waiting.push((side as usize, batch));
+        self.step(Some(next))
+    }
+
+    fn has_more(&self) -> bool {
+        self.probe.is_some() || !self.waiting.is_empty()
+    }
+
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        self.step(Some(next))
     }
 
     fn handle_memory_pressure(&mut self) -> Result<()> {
@@ -580,7 +580,10 @@ impl PairOperator for Join {
             };
             check_schema(&chunk.rows, &schema)?;
             stored.check_keys(&chunk.rows, self.key_groups, &self.own_key_groups)?;
-            self.process(side, &chunk.rows, None)?;
+            self.waiting.push((side, chunk.rows.clone()));
+            while self.has_more() {
+                self.step(None)?;
+            }
             self.sides[side].restored(chunk, restored.unstored);
             self.reserve_or_spill()?;
         }

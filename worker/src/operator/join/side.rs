@@ -197,12 +197,20 @@ impl SideRows {
 
     /// Iterates over the live in-memory rows of `key`.
     pub fn with_key(&self, key: usize) -> impl Iterator<Item = u32> + '_ {
-        self.linked(key).filter(|row| self.weights.get(*row as usize) != Some(&0))
+        self.live_from(self.first[key])
+    }
+
+    /// Iterates over the live in-memory rows of a key, from `row` on.
+    pub fn live_from(&self, row: u32) -> impl Iterator<Item = u32> + '_ {
+        self.linked_from(row).filter(|row| self.weights.get(*row as usize) != Some(&0))
     }
 
     /// Iterates over the in-memory rows of `key`, including tombstones for rows on disk.
     pub(super) fn linked(&self, key: usize) -> impl Iterator<Item = u32> + '_ {
-        let mut at = self.first[key];
+        self.linked_from(self.first[key])
+    }
+
+    fn linked_from(&self, mut at: u32) -> impl Iterator<Item = u32> + '_ {
         std::iter::from_fn(move || {
             let row = at;
             (row != NONE).then(|| {

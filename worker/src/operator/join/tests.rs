@@ -19,7 +19,7 @@ use super::{Join, JoinPlan};
 use crate::{
     operator::{
         testing::{
-            disk, overflowing_disk, with_overflows,
+            disk, overflowing_disk, rows_of, with_overflows,
             zset::{
                 Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
                 batch, memory, memory_of, pool, random, schema,
@@ -366,5 +366,33 @@ fn retracted_rows_match_nothing_however_their_changes_were_batched() {
         }
         join.process_batch(Side::Right, batch(&right, &[row(1)]), &mut Next::new(&mut [], &mut out)).unwrap();
         assert!(out.is_empty(), "{batches:?}: {out:?}");
+    }
+}
+
+#[test]
+fn the_output_for_a_hot_key_comes_in_bounded_parts() {
+    for filtered in [false, true] {
+        let case = Case { kind: JoinKind::Left, filtered, nulls_equal: false, updating: [false; 2] };
+        let [left, right] = case.inputs();
+        let mut join = case.operator();
+        let mut out = Vec::new();
+        let rows = |value: i64, count: usize| vec![(vec![Some(1), Some(value)], 1); count];
+        join.process_batch(
+            Side::Left,
+            batch(&left, &rows(0, 30_000)),
+            &mut Next::new(&mut [], &mut Vec::new()),
+        )
+        .unwrap();
+        join.process_batch(Side::Right, batch(&right, &rows(1, 2)), &mut Next::new(&mut [], &mut out))
+            .unwrap();
+        let mut parts = vec![rows_of(&out).len()];
+        while join.has_more() {
+            out.clear();
+            join.emit_more(&mut Next::new(&mut [], &mut out)).unwrap();
+            parts.push(rows_of(&out).len());
+        }
+        // Each left row has two pairs, and its padded row is retracted.
+        assert_eq!(parts.iter().sum::<usize>(), 90_000);
+        assert!(parts.iter().all(|rows| *rows <= 2 * 8192), "{parts:?}");
     }
 }

@@ -144,7 +144,7 @@ impl Any {
             Any::Two(operator) => operator.process_batch(side, batch, &mut next),
         }
         .unwrap();
-        out
+        self.with_pending(out)
     }
 
     /// Processes a watermark and returns all output, including pending parts.
@@ -156,6 +156,10 @@ impl Any {
             Any::Two(operator) => operator.handle_watermark(watermark, &mut next),
         }
         .unwrap();
+        self.with_pending(out)
+    }
+
+    fn with_pending(&mut self, mut out: Vec<Element>) -> Vec<Element> {
         while self.has_more() {
             let mut next = Next::new(&mut [], &mut out);
             match self {

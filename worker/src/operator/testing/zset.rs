@@ -117,7 +117,12 @@ impl<F: Fn() -> Any> Run<F> {
             let mut next = Next::new(&mut [], &mut out);
             match operator {
                 Any::One(operator) => operator.process_batch(own, &mut next).unwrap(),
-                Any::Pair(operator) => operator.process_batch(side, own, &mut next).unwrap(),
+                Any::Pair(operator) => {
+                    operator.process_batch(side, own, &mut next).unwrap();
+                    while operator.has_more() {
+                        operator.emit_more(&mut next).unwrap();
+                    }
+                }
             }
         }
         self.add(&out);
