@@ -1,6 +1,9 @@
 //! The versioned (right) side of a temporal join.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap, VecDeque},
+    sync::Arc,
+};
 
 use arrow::{
     array::{Array as _, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions},
@@ -51,9 +54,9 @@ pub struct Versions {
     /// Index of the column with a version's start time.
     pub(super) time: usize,
     pub(super) converter: RowConverter,
-    pub(super) by_key: HashMap<Box<[u8]>, Vec<Version>>,
-    /// Keys with several versions or a retracted one, which a watermark may allow to be pruned.
-    pub(super) prunable: Vec<Box<[u8]>>,
+    pub(super) by_key: HashMap<Box<[u8]>, VecDeque<Version>>,
+    /// Each key that has a [`prune_ms`], by that time. A key may also be listed under an outdated one.
+    pub(super) prunable: BTreeSet<(i64, Box<[u8]>)>,
     pub(super) rows: RowStore,
     pub(super) live: usize,
     pub(super) key_bytes: usize,
@@ -81,7 +84,7 @@ impl Versions {
             keys,
             time,
             by_key: HashMap::new(),
-            prunable: Vec::new(),
+            prunable: BTreeSet::new(),
             rows: RowStore::new(without_weight(input)),
             live: 0,
             key_bytes: 0,
@@ -132,7 +135,7 @@ impl Versions {
     fn insert(&mut self, key: &[u8], version: Version) {
         let Some(versions) = self.by_key.get_mut(key) else {
             self.key_bytes += heap_bytes(key.len());
-            self.by_key.insert(key.into(), vec![version]);
+            self.by_key.insert(key.into(), [version].into());
             self.live += 1;
             return;
         };
@@ -146,8 +149,8 @@ impl Versions {
             _ => {
                 versions.insert(at, version);
                 self.live += 1;
-                if versions.len() == 2 {
-                    self.prunable.push(key.into());
+                if at < 2 {
+                    self.prunable.insert((versions[1].start_ms, key.into()));
                 }
             }
         }
@@ -158,10 +161,11 @@ impl Versions {
         let Some(versions) = self.by_key.get_mut(key) else { return };
         let is_target =
             |known: &Version| known.start_ms == retraction.start_ms && known.hash == retraction.hash;
-        if let Some(version) = versions.iter_mut().find(|known| is_target(known)) {
+        let at = versions.partition_point(|known| known.start_ms < retraction.start_ms);
+        if let Some(version) = versions.get_mut(at).filter(|known| is_target(known)) {
             version.weight += retraction.weight;
             if version.is_retracted() && versions.len() == 1 {
-                self.prunable.push(key.into());
+                self.prunable.insert((retraction.start_ms, key.into()));
             }
         }
     }
@@ -187,7 +191,7 @@ impl Versions {
     /// Returns, for each key and time, whether the key has versions and all of them start later.
     pub fn start_after(&self, keys: &[ArrayRef], times: &[i64]) -> Result<BooleanArray> {
         let keys = self.converter.convert_columns(keys)?;
-        let oldest = keys.iter().map(|key| self.by_key.get(key.data())?.first());
+        let oldest = keys.iter().map(|key| self.by_key.get(key.data())?.front());
         Ok(oldest
             .zip(times)
             .map(|(oldest, time)| Some(oldest.is_some_and(|oldest| oldest.start_ms > *time)))
@@ -203,19 +207,22 @@ impl Versions {
 
     /// Drops the in-memory versions that no row later than `time_ms` can match.
     pub fn forget_until(&mut self, time_ms: i64) {
-        for key in std::mem::take(&mut self.prunable) {
+        while self.prunable.first().is_some_and(|(due_ms, _)| *due_ms <= time_ms)
+            && let Some((_, key)) = self.prunable.pop_first()
+        {
             let Some(versions) = self.by_key.get_mut(&key) else { continue };
             let obsolete = versions.partition_point(|version| version.start_ms <= time_ms).saturating_sub(1);
             versions.drain(..obsolete);
             self.live -= obsolete;
-            match &versions[..] {
-                [only] if only.is_retracted() && only.start_ms <= time_ms => {
+            match prune_ms(versions) {
+                // Only a retracted version is left.
+                Some(due_ms) if due_ms <= time_ms => {
                     self.key_bytes -= heap_bytes(key.len());
                     self.live -= 1;
                     self.by_key.remove(&key);
                 }
-                [only] if !only.is_retracted() => {}
-                _ => self.prunable.push(key),
+                Some(due_ms) => _ = self.prunable.insert((due_ms, key)),
+                None => {}
             }
         }
     }
@@ -291,4 +298,9 @@ impl Versions {
         self.spilled.iter_mut().for_each(|spilled| spilled.rows.all_wanted |= unstored);
         Ok(())
     }
+}
+
+/// Returns the watermark at which a key's oldest version can be dropped, if it has a successor or is retracted.
+fn prune_ms(versions: &VecDeque<Version>) -> Option<i64> {
+    versions.get(1).or(versions.front().filter(|only| only.is_retracted())).map(|version| version.start_ms)
 }

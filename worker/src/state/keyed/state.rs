@@ -18,6 +18,8 @@ use crate::state::{local_disk::LocalDisk, lsm::LsmTable, state_log::StateLog};
 const DUE_KEYS: usize = 8 << 10;
 /// Due keys that are on disk may fill this part of the memory. The more are looked up at once, the more share a read.
 const DUE_DIVISOR: usize = 4;
+/// Once this part of the keys has changed, scanning the table is faster than looking each one up.
+const CHANGED_DIVISOR: usize = 8;
 
 /// The settings of a [`KeyedState`].
 pub struct KeyedStateOptions<V> {
@@ -49,6 +51,8 @@ pub struct KeyedState<K, V> {
     /// The highest average size in memory of the entries of a flush.
     pub(super) flushed_entry_bytes: usize,
     pub(super) log: StateLog,
+    /// The hashes of the entries that have changed since the last snapshot, if they are few.
+    pub(super) changed: Option<Vec<u64>>,
     /// Whether the log is incomplete.
     pub(super) needs_full_snapshot: bool,
     pub(super) now_ms: i64,
@@ -67,6 +71,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             table: None,
             flushed_entry_bytes: 1,
             log: StateLog::outside(0),
+            changed: None,
             needs_full_snapshot: false,
             now_ms: 0,
         }
@@ -131,7 +136,9 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
     ) -> R {
         let hasher = &self.hasher;
         let rehash = |entry: &Entry<K, V>| hasher.hash_one(&entry.key);
-        let mut slot = match self.entries.entry(hasher.hash_one(&key), |entry| entry.key == key, rehash) {
+        let hash = hasher.hash_one(&key);
+        let changed_max = self.entries.len() / CHANGED_DIVISOR;
+        let mut slot = match self.entries.entry(hash, |entry| entry.key == key, rehash) {
             hash_table::Entry::Occupied(slot) => slot,
             hash_table::Entry::Vacant(slot) => slot.insert(Entry::new(key)),
         };
@@ -149,6 +156,12 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             set_expiry(entry, ttl, self.now_ms, dequeued.is_none());
         }
         enqueue(&mut self.queues, entry, queued);
+        if !entry.flags.any(Flags::UNLOGGED) {
+            match &mut self.changed {
+                Some(changed) if changed.len() < changed_max => changed.push(hash),
+                _ => self.changed = None,
+            }
+        }
         entry.flags.set(Flags::REUSED, entry.flags.any(Flags::UNFLUSHED));
         entry.flags.set(Flags::UNLOGGED | Flags::UNFLUSHED, true);
         self.live = self.live + usize::from(entry.is_live()) - usize::from(was_live);

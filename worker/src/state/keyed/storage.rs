@@ -16,6 +16,7 @@ use crate::state::{
     Restored, Snapshot,
     local_disk::LocalDisk,
     lsm::{LsmTable, Updates},
+    state_log::StateLog,
 };
 
 /// A chunk of the state log ends at this many entries, or when they own this many bytes.
@@ -86,8 +87,13 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
     pub fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
         let is_full = std::mem::take(&mut self.needs_full_snapshot) || self.log.is_long(self.live);
+        let changed = self.changed.replace(Vec::new());
         if is_full {
             self.log.clear();
+        } else if let Some(changed) = changed {
+            self.log_changed(changed)?;
+            self.log.snapshot(&mut snapshot, self.options.key_groups, key_column)?;
+            return Ok(snapshot);
         }
         match self.options.disk.clone().filter(|_| is_full && self.table.is_some()) {
             Some(disk) => {
@@ -112,6 +118,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
 
     /// Restores a part of a checkpoint. A later row of a key replaces an earlier one.
     pub fn restore(&mut self, restored: Restored) -> Result<()> {
+        self.changed = None;
         for chunk in restored.chunks {
             let keys = read_keys(chunk.rows.column(0))?;
             self.load(&keys)?;
@@ -213,7 +220,38 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
     }
 
     fn log_entries(&mut self, is_wanted: impl Fn(&Entry<K, V>) -> bool) -> Result<()> {
-        let mut entries = self.entries.iter().filter(|entry| is_wanted(entry)).peekable();
+        Self::append_to(&mut self.log, &mut self.entries.iter().filter(|entry| is_wanted(entry)))
+    }
+
+    /// Logs the changed entries, which have `hashes`, without visiting the others.
+    fn log_changed(&mut self, mut hashes: Vec<u64>) -> Result<()> {
+        hashes.sort_unstable();
+        hashes.dedup();
+        let hasher = &self.hasher;
+        let is_changed = |entry: &Entry<K, V>, hash: u64| {
+            entry.flags.any(Flags::UNLOGGED) && hasher.hash_one(&entry.key) == hash
+        };
+        let mut changed = Vec::with_capacity(hashes.len());
+        for hash in &hashes {
+            changed.extend(self.entries.iter_hash(*hash).filter(|entry| is_changed(entry, *hash)));
+        }
+        Self::append_to(&mut self.log, &mut changed.into_iter())?;
+        for hash in hashes {
+            while let Ok(mut slot) = self.entries.find_entry(hash, |entry| is_changed(entry, hash)) {
+                let entry = slot.get_mut();
+                entry.flags.set(Flags::UNLOGGED, false);
+                entry.flags.set(Flags::IN_LOG, true);
+                if !entry.is_live() && !entry.flags.any(Flags::ON_DISK) {
+                    self.heap_bytes -= entry.heap_bytes as usize;
+                    slot.remove();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn append_to(log: &mut StateLog, entries: &mut dyn Iterator<Item = &Entry<K, V>>) -> Result<()> {
+        let mut entries = entries.peekable();
         while entries.peek().is_some() {
             let (mut part, mut bytes) = (Vec::new(), 0);
             while let Some(entry) = entries.next_if(|_| part.len() < CHUNK_ENTRIES && bytes < CHUNK_BYTES) {
@@ -222,7 +260,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             }
             let mut columns = vec![write_keys(part.iter().map(|entry| &entry.key))?];
             columns.extend(Entry::write_values(&part)?);
-            self.log.push(RecordBatch::try_new(Entry::<K, V>::schema(), columns)?);
+            log.push(RecordBatch::try_new(Entry::<K, V>::schema(), columns)?);
         }
         Ok(())
     }

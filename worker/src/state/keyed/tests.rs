@@ -174,6 +174,7 @@ fn a_checkpoint_stores_only_the_keys_that_have_changed() {
     state.update("1".to_owned(), |_, value, _| value.push(0));
     state.update("2".to_owned(), |_, value, _| value.clear());
     state.update("new and empty".to_owned(), |_, _, _| {});
+    assert_eq!(state.changed.as_ref().map(Vec::len), Some(3), "the other keys are not visited");
     assert_eq!(new_rows(&mut state), 2);
     assert_eq!((new_rows(&mut state), state.entries.len()), (0, 99));
 }
