@@ -20,12 +20,17 @@ use datafusion::{
         runtime_env::RuntimeEnvBuilder,
     },
     physical_plan::{
-        ExecutionPlan, collect, empty::EmptyExec, execution_plan::reset_plan_states, joins::HashJoinExec,
+        ExecutionPlan, empty::EmptyExec, execute_stream, execution_plan::reset_plan_states,
+        joins::HashJoinExec,
     },
 };
+use futures::StreamExt as _;
 use thalweg_plan::tree::Tree as _;
 
 use crate::{own_bytes::compacted, with_schema::with_schema};
+
+/// The output of a plan, which is computed as it is read.
+pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
 
 /// A reusable plan whose `EmptyExec` leaves are placeholders for input rows.
 pub struct SubPlan {
@@ -69,6 +74,11 @@ impl SubPlan {
         plan: &Arc<dyn ExecutionPlan>,
         rows: Vec<Vec<RecordBatch>>,
     ) -> Result<Vec<RecordBatch>> {
+        self.start(plan, rows)?.collect()
+    }
+
+    /// Like [`Self::run`], for output that need not fit into memory.
+    pub fn start(&self, plan: &Arc<dyn ExecutionPlan>, rows: Vec<Vec<RecordBatch>>) -> Result<Batches> {
         let mut rows = rows.into_iter();
         let ready = Arc::clone(plan).transform_up(|node| {
             if !node.is::<EmptyExec>() {
@@ -93,12 +103,15 @@ impl SubPlan {
         });
         // A hash join would otherwise reuse its hash table from the previous run.
         let fresh = reset_plan_states(ready.data()?)?;
+        let mut stream = execute_stream(fresh, Arc::clone(&self.context))?;
         // Disable tokio's cooperative budget. Once exhausted, it would make the plan yield to a runtime that
         // is blocked here.
-        let collecting = tokio::task::unconstrained(collect(fresh, Arc::clone(&self.context)));
-        let computed = futures::executor::block_on(collecting)?;
-        let computed = computed.iter().filter(|batch| batch.num_rows() > 0);
-        computed.map(|batch| Ok(with_schema(batch, &self.schema)?)).collect()
+        let computed = std::iter::from_fn(move || {
+            futures::executor::block_on(tokio::task::unconstrained(stream.next()))
+        });
+        let computed = computed.filter(|batch| !batch.as_ref().is_ok_and(|batch| batch.num_rows() == 0));
+        let schema = Arc::clone(&self.schema);
+        Ok(Box::new(computed.map(move |batch| Ok(with_schema(&batch?, &schema)?))))
     }
 }
 

@@ -1,9 +1,8 @@
-//! The parts shared by window joins and interval joins: a row buffer per side, and a DataFusion join to run
-//! over buffered rows.
+//! The parts of a window join: a row buffer per side, and a DataFusion join to run over buffered rows.
 
 use std::sync::Arc;
 
-use arrow::{array::RecordBatch, compute::concat_batches, datatypes::SchemaRef};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     error::Result,
     execution::memory_pool::MemoryReservation,
@@ -13,21 +12,19 @@ use datafusion::{
     },
 };
 
-use super::{sub_plan::SubPlan, traits::Side};
+use super::{
+    sub_plan::{Batches, SubPlan},
+    traits::Side,
+};
 use crate::state::{
-    Snapshot, StateChunk, check_schema,
-    event_time_buffer::EventTimeBuffer,
-    local_disk::LocalDisk,
-    sorted_runs::{Order, SortPosition},
+    Snapshot, StateChunk, check_schema, event_time_buffer::EventTimeBuffer, local_disk::LocalDisk,
+    sorted_runs::SortPosition,
 };
 
 /// The state table id of a join's left side.
 pub const LEFT: u16 = 0;
 /// The state table id of a join's right side.
 pub const RIGHT: u16 = 1;
-
-const SMALL_BATCH_ROWS: usize = 64;
-const MERGED_BATCHES_MAX: usize = 256;
 
 /// The buffered rows of both sides of a join, which share one memory budget.
 pub struct TwoSides {
@@ -43,14 +40,6 @@ impl TwoSides {
         match side {
             Side::Left => &mut self.left,
             Side::Right => &mut self.right,
-        }
-    }
-
-    /// Returns the time column and join keys of one side.
-    pub fn order(&self, side: Side) -> &Order {
-        match side {
-            Side::Left => self.left.order(),
-            Side::Right => self.right.order(),
         }
     }
 
@@ -117,26 +106,11 @@ impl BatchJoin {
     }
 
     /// Joins the two inputs, building the hash table from the smaller one if possible.
-    pub fn join(&self, left: Vec<RecordBatch>, right: Vec<RecordBatch>) -> Result<Vec<RecordBatch>> {
-        let (left, right) = (merge_small(&left)?, merge_small(&right)?);
+    pub fn join(&self, left: Vec<RecordBatch>, right: Vec<RecordBatch>) -> Result<Batches> {
         let count = |side: &[RecordBatch]| side.iter().map(RecordBatch::num_rows).sum::<usize>();
         match &self.swapped {
-            Some(swapped) if count(&right) < count(&left) => self.plan.run(swapped, vec![right, left]),
-            _ => self.plan.run(self.plan.plan(), vec![left, right]),
+            Some(swapped) if count(&right) < count(&left) => self.plan.start(swapped, vec![right, left]),
+            _ => self.plan.start(self.plan.plan(), vec![left, right]),
         }
     }
-}
-
-/// Merges neighbouring small batches. A slow stream buffers thousands of them, and DataFusion's join spends
-/// far more on each batch than copying its rows takes.
-fn merge_small(batches: &[RecordBatch]) -> Result<Vec<RecordBatch>> {
-    let belong_together = |one: &RecordBatch, two: &RecordBatch| {
-        one.num_rows().max(two.num_rows()) <= SMALL_BATCH_ROWS && one.schema_ref() == two.schema_ref()
-    };
-    let groups = batches.chunk_by(belong_together).flat_map(|run| run.chunks(MERGED_BATCHES_MAX));
-    let merged = groups.map(|group| match group {
-        [only] => Ok(only.clone()),
-        _ => Ok(concat_batches(group[0].schema_ref(), group)?),
-    });
-    merged.collect()
 }

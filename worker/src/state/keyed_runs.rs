@@ -1,4 +1,4 @@
-//! Spilled rows that are looked up by key until the watermark passes them. Interval joins and `OVER`
+//! Spilled rows that are looked up by key until the watermark passes them. `OVER`
 //! aggregates with `RANGE` frames use this.
 //!
 //! Each spill creates an immutable LSM table. It is checkpointed once and later dropped as a whole, so rows

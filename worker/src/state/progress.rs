@@ -1,11 +1,14 @@
 //! The event-time progress of an operator that waits for watermarks, and its handling of late rows.
 
-use arrow::array::RecordBatch;
+use arrow::{
+    array::{BooleanArray, RecordBatch},
+    compute::{filter_record_batch, not},
+};
 use bytes::Bytes;
 use datafusion::error::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::{late_rows::LateRows, state::decode_value, watermark::Watermark};
+use crate::{evaluate::times::times, late_rows::LateRows, state::decode_value, watermark::Watermark};
 
 /// The time up to which an operator has emitted its results, and its late-row count. Both are checkpointed.
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,6 +52,19 @@ impl Progress {
     /// Sets the side output for late rows.
     pub fn set_late_output(&mut self, to: LateRows) {
         self.late_output = Some(to);
+    }
+
+    /// Returns the rows of `batch` whose column `time` is NULL or after `complete_ms`, and drops the others as
+    /// late.
+    pub fn later_than(&mut self, complete_ms: i64, batch: RecordBatch, time: usize) -> Result<RecordBatch> {
+        let times = times(batch.column(time))?;
+        if times.iter().flatten().all(|time| time > complete_ms) {
+            return Ok(batch);
+        }
+        let kept: BooleanArray =
+            times.iter().map(|time| Some(time.is_none_or(|time| time > complete_ms))).collect();
+        self.drop_late(&filter_record_batch(&batch, &not(&kept)?)?, time)?;
+        Ok(filter_record_batch(&batch, &kept)?)
     }
 
     /// Counts `rows` as late and sends them to the side output, if any. `time` is the index of their time

@@ -318,7 +318,7 @@ pub struct WindowJoinSpec {
 /// A join of rows whose event times are within an interval of each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IntervalJoinSpec {
-    /// The join to run, over two `EmptyExec` inputs. Its condition includes the time bounds.
+    /// An inner or outer join of two `EmptyExec` inputs. Its filter need not include the time bounds.
     pub plan: Bytes,
     pub left: TimedRows,
     pub right: TimedRows,

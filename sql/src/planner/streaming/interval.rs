@@ -2,7 +2,10 @@
 
 use datafusion::{
     common::{Column, ScalarValue},
-    logical_expr::{BinaryExpr, Expr, Join, Operator, utils::split_conjunction},
+    logical_expr::{
+        BinaryExpr, Expr, Join, Operator,
+        utils::{conjunction, split_conjunction},
+    },
 };
 use thalweg_plan::{bare_expr::unaliased, panes::WindowBound};
 
@@ -28,44 +31,58 @@ impl Interval {
         if left.updating || right.updating {
             return None;
         }
-        let equal = join.on.iter().map(|(a, b)| (a, Operator::Eq, b));
-        let filters = join.filter.iter().flat_map(split_conjunction).filter_map(|expr| match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) => Some((&**left, *op, &**right)),
-            _ => None,
-        });
-        let mut found: Option<Interval> = None;
-        for (a, op, b) in equal.chain(filters) {
-            // `left + x op right + y` is equivalent to `left - right op y - x`.
-            let (from_left, from_right, op) = match (
-                shifted_time(a, left),
-                shifted_time(b, right),
-                shifted_time(b, left),
-                shifted_time(a, right),
-            ) {
-                (Some(a), Some(b), ..) => (a, b, op),
-                (.., Some(b), Some(a)) => match op.swap() {
-                    Some(op) => (b, a, op),
-                    None => continue,
-                },
-                _ => continue,
-            };
-            let bound = from_right.offset_ms - from_left.offset_ms;
-            let (lower_ms, upper_ms) = match op {
-                Operator::Eq => (bound, bound),
-                Operator::GtEq => (bound, i64::MAX),
-                Operator::Gt => (bound + 1, i64::MAX),
-                Operator::LtEq => (i64::MIN, bound),
-                Operator::Lt => (i64::MIN, bound - 1),
-                _ => continue,
-            };
-            let (left, right) = (from_left.column.clone(), from_right.column.clone());
-            let interval = found.get_or_insert(Interval { left, right, lower_ms, upper_ms });
-            if &interval.left == from_left.column && &interval.right == from_right.column {
-                interval.lower_ms = interval.lower_ms.max(lower_ms);
-                interval.upper_ms = interval.upper_ms.min(upper_ms);
+        let equal = join.on.iter().filter_map(|(a, b)| Self::of_comparison(a, Operator::Eq, b, left, right));
+        let filters = join.filter.iter().flat_map(split_conjunction);
+        let mut all = equal.chain(filters.filter_map(|filter| Self::of_filter(filter, left, right)));
+        let mut interval = all.next()?;
+        for other in all {
+            if interval.has_columns_of(&other) {
+                interval.lower_ms = interval.lower_ms.max(other.lower_ms);
+                interval.upper_ms = interval.upper_ms.min(other.upper_ms);
             }
         }
-        found.filter(|interval| interval.lower_ms > i64::MIN && interval.upper_ms < i64::MAX)
+        (interval.lower_ms > i64::MIN && interval.upper_ms < i64::MAX).then_some(interval)
+    }
+
+    /// Returns the part of the join's filter that the bounds do not imply.
+    pub fn remaining_filter(&self, join: &Join, left: &Stream, right: &Stream) -> Option<Expr> {
+        let remains = |filter: &&Expr| {
+            Self::of_filter(filter, left, right).is_none_or(|other| !self.has_columns_of(&other))
+        };
+        conjunction(join.filter.iter().flat_map(split_conjunction).filter(remains).cloned())
+    }
+
+    fn has_columns_of(&self, other: &Self) -> bool {
+        self.left == other.left && self.right == other.right
+    }
+
+    fn of_filter(filter: &Expr, left: &Stream, right: &Stream) -> Option<Self> {
+        let Expr::BinaryExpr(BinaryExpr { left: a, op, right: b }) = filter else { return None };
+        Self::of_comparison(a, *op, b, left, right)
+    }
+
+    fn of_comparison(a: &Expr, op: Operator, b: &Expr, left: &Stream, right: &Stream) -> Option<Self> {
+        // `left + x op right + y` is equivalent to `left - right op y - x`.
+        let (from_left, from_right, op) = match (
+            shifted_time(a, left),
+            shifted_time(b, right),
+            shifted_time(b, left),
+            shifted_time(a, right),
+        ) {
+            (Some(a), Some(b), ..) => (a, b, op),
+            (.., Some(b), Some(a)) => (b, a, op.swap()?),
+            _ => return None,
+        };
+        let bound = from_right.offset_ms - from_left.offset_ms;
+        let (lower_ms, upper_ms) = match op {
+            Operator::Eq => (bound, bound),
+            Operator::GtEq => (bound, i64::MAX),
+            Operator::Gt => (bound + 1, i64::MAX),
+            Operator::LtEq => (i64::MIN, bound),
+            Operator::Lt => (i64::MIN, bound - 1),
+            _ => return None,
+        };
+        Some(Self { left: from_left.column.clone(), right: from_right.column.clone(), lower_ms, upper_ms })
     }
 }
 
@@ -90,12 +107,18 @@ fn shifted_time<'e>(expr: &'e Expr, stream: &Stream) -> Option<ShiftedTime<'e>> 
         Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
             let ShiftedTime { column, offset_ms } = shifted_time(left, stream)?;
             let Expr::Literal(interval, _) = unaliased(right) else { return None };
-            let interval_ms = milliseconds(interval)?;
-            match op {
-                Operator::Plus => Some(ShiftedTime { column, offset_ms: offset_ms + interval_ms }),
-                Operator::Minus => Some(ShiftedTime { column, offset_ms: offset_ms - interval_ms }),
-                _ => None,
-            }
+            // The result is rounded down to milliseconds, so the sign comes first.
+            let interval_ms = match op {
+                Operator::Plus => milliseconds(interval)?,
+                Operator::Minus => match interval {
+                    ScalarValue::IntervalMonthDayNano(_) => {
+                        milliseconds(&interval.arithmetic_negate().ok()?)?
+                    }
+                    whole => -milliseconds(whole)?,
+                },
+                _ => return None,
+            };
+            Some(ShiftedTime { column, offset_ms: offset_ms + interval_ms })
         }
         _ => None,
     }

@@ -56,10 +56,18 @@ impl Translator<'_> {
         !left.updating && !right.updating && equal(WindowBound::Start) && equal(WindowBound::End)
     }
 
-    async fn join_parts(&self, join: &Join, left: &Stream, right: &Stream) -> Result<JoinParts, PlanError> {
+    /// `checked` is the part of the join's filter that the plan must check.
+    async fn join_parts(
+        &self,
+        join: &Join,
+        checked: Option<Expr>,
+        left: &Stream,
+        right: &Stream,
+    ) -> Result<JoinParts, PlanError> {
         let all = LogicalPlan::Join(Join {
             left: placeholder(join.left.schema()),
             right: placeholder(join.right.schema()),
+            filter: checked,
             ..join.clone()
         });
         let plan = self.embedded_plan(&all).await?;
@@ -94,7 +102,7 @@ impl Translator<'_> {
         left: Stream,
         right: Stream,
     ) -> Result<Stream, PlanError> {
-        let join_parts = self.join_parts(join, &left, &right).await?;
+        let join_parts = self.join_parts(join, join.filter.clone(), &left, &right).await?;
         let spec = WindowJoinSpec {
             plan: join_parts.plan.clone(),
             left: self.windowed_rows(&left, &join_parts.left_keys)?,
@@ -123,7 +131,7 @@ impl Translator<'_> {
         Ok(Stream { window_columns, ..Stream::new(vertex, Arc::clone(&join.schema)) }.with_window_rowtime())
     }
 
-    /// Plans an inner join of rows whose time difference is within the bounds of `interval`.
+    /// Plans an inner or outer join of rows whose time difference is within the bounds of `interval`.
     pub(super) async fn interval_join(
         &mut self,
         join: &Join,
@@ -131,7 +139,8 @@ impl Translator<'_> {
         right: Stream,
         interval: Interval,
     ) -> Result<Stream, PlanError> {
-        let join_parts = self.join_parts(join, &left, &right).await?;
+        let filter = interval.remaining_filter(join, &left, &right);
+        let join_parts = self.join_parts(join, filter, &left, &right).await?;
         let (lower_ms, upper_ms) = (interval.lower_ms, interval.upper_ms);
         let spec = IntervalJoinSpec {
             plan: join_parts.plan.clone(),
@@ -142,9 +151,20 @@ impl Translator<'_> {
             columns: join_parts.columns.clone(),
         };
         let mut rowtimes = Vec::new();
-        rowtimes.extend(left.is_rowtime(&interval.left).then(|| interval.left.clone()));
-        rowtimes.extend(right.is_rowtime(&interval.right).then(|| interval.right.clone()));
-        let proctimes = [&left.proctimes[..], &right.proctimes].concat();
+        let mut proctimes = Vec::new();
+        let mut joined_proctimes = Vec::new();
+        for (side, time, preserving) in
+            [(&left, &interval.left, JoinType::Left), (&right, &interval.right, JoinType::Right)]
+        {
+            // The times of a padded side can be NULL.
+            if [JoinType::Inner, preserving].contains(&join.join_type) {
+                rowtimes.extend(side.is_rowtime(time).then(|| time.clone()));
+            }
+            match join.join_type {
+                JoinType::Inner => proctimes.extend_from_slice(&side.proctimes),
+                _ => joined_proctimes.extend(side.proctimes.iter().chain(&side.joined_proctimes).cloned()),
+            }
+        }
         let display = format!("IntervalJoin: {lower_ms} to {upper_ms} ms, {}", join_parts.display);
         let inputs = self.partition_inputs(left, right, &join_parts)?;
         let vertex = self.graph.add_two_input_vertex(
@@ -153,7 +173,7 @@ impl Translator<'_> {
             display,
             TwoInputKind::IntervalJoin(Box::new(spec)),
         )?;
-        Ok(Stream { rowtimes, proctimes, ..Stream::new(vertex, Arc::clone(&join.schema)) })
+        Ok(Stream { rowtimes, proctimes, joined_proctimes, ..Stream::new(vertex, Arc::clone(&join.schema)) })
     }
 }
 

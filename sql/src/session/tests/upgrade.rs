@@ -410,6 +410,14 @@ async fn a_running_statement_is_not_refused() {
 }
 
 #[tokio::test]
+async fn an_outer_interval_join_stays_a_regular_join_for_the_state_of_one() {
+    let query = edited(INTERVAL_JOIN, "JOIN", "LEFT JOIN");
+    let released = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
+    assert!(needs_legacy_plan(&released, &query).await);
+    assert!(!needs_legacy_plan(&plan(&query).await, &query).await);
+}
+
+#[tokio::test]
 async fn the_integers_of_a_python_table_keep_their_stored_type() {
     let query = "SELECT num, n FROM sales JOIN (VALUES (-1), (2)) AS t (n) ON item = n";
     let widened = edited(query, "-1", "CAST(-1L AS BIGINT)");

@@ -10,23 +10,26 @@ use thalweg_plan::{
     exec::codec,
     sql_type,
     stream::{
-        JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorSpec, TemporalJoinSpec, TimedRows,
-        TwoInputKind,
+        IntervalJoinSpec, JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorSpec, TemporalJoinSpec,
+        TimedRows, TwoInputKind,
         changelog::{is_updating, without_weight},
     },
 };
 
 use super::{BuildContext, PairSpec};
-use crate::operator::{
-    broadcast::PassBoth,
-    calc::Calc,
-    interval_join::{Bounds, IntervalJoin},
-    join::{Join, JoinPlan},
-    lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
-    temporal_join::{TemporalJoin, TemporalPlan, Versions},
-    traits::{Operator, PairOperator},
-    two_sides::{self, BatchJoin, TwoSides},
-    window_join::WindowJoin,
+use crate::{
+    operator::{
+        broadcast::PassBoth,
+        calc::Calc,
+        interval_join::{Bounds, Condition, IntervalJoin},
+        join::{Join, JoinPlan},
+        lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
+        temporal_join::{TemporalJoin, TemporalPlan, Versions},
+        traits::{Operator, PairOperator},
+        two_sides::{self, BatchJoin, TwoSides},
+        window_join::WindowJoin,
+    },
+    state::sorted_runs::Order,
 };
 
 impl BuildContext<'_> {
@@ -36,20 +39,13 @@ impl BuildContext<'_> {
             TwoInputKind::Broadcast => Ok((Box::new(PassBoth), Arc::clone(&pair.inputs[0]))),
             TwoInputKind::TemporalJoin(join) => self.temporal_join(pair, join),
             TwoInputKind::WindowJoin(join) => {
-                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
+                let (plan, schema) = self.sub_plan(&join.plan, &join.columns)?;
                 let sides = self.two_sides(&join.left, &join.right, pair)?;
-                let mut operator = WindowJoin::new(plan, sides, self.memory(pair.name));
+                let mut operator = WindowJoin::new(BatchJoin::new(plan)?, sides, self.memory(pair.name));
                 self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
                 Ok((Box::new(operator), schema))
             }
-            TwoInputKind::IntervalJoin(join) => {
-                let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
-                let sides = self.two_sides(&join.left, &join.right, pair)?;
-                let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
-                let mut operator = IntervalJoin::new(plan, sides, bounds, self.memory(pair.name));
-                self.enable_spilling(pair.name, |disk| operator.keep_on_disk(disk))?;
-                Ok((Box::new(operator), schema))
-            }
+            TwoInputKind::IntervalJoin(join) => self.interval_join(pair, join),
         }
     }
 
@@ -75,9 +71,23 @@ impl BuildContext<'_> {
         Ok((Box::new(LookupJoin::new(plan, table, self.memory(&spec.name))), schema))
     }
 
-    fn batch_join(&self, plan: &[u8], columns: &[u8]) -> Result<(BatchJoin, SchemaRef)> {
-        let (plan, schema) = self.sub_plan(plan, columns)?;
-        Ok((BatchJoin::new(plan)?, schema))
+    fn interval_join(
+        &self,
+        pair: &PairSpec<'_>,
+        join: &IntervalJoinSpec,
+    ) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
+        let schema = codec::decode(&join.columns, self.context)?.schema();
+        let order = |rows: &TimedRows, input: &SchemaRef| -> Result<Order> {
+            Ok(Order { time: rows.time as usize, keys: self.expressions(&rows.keys, input)? })
+        };
+        let orders = [order(&join.left, &pair.inputs[0])?, order(&join.right, &pair.inputs[1])?];
+        let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
+        let condition = Condition::of(&codec::decode(&join.plan, self.context)?, orders, bounds)?;
+        let memory = self.memory(pair.name);
+        let mut operator =
+            IntervalJoin::new(condition, pair.inputs.clone(), Arc::clone(&schema), self.key_groups, memory)?;
+        self.enable_spilling(pair.name, |disk| Ok(operator.keep_on_disk(disk)))?;
+        Ok((Box::new(operator), schema))
     }
 
     fn two_sides(&self, left: &TimedRows, right: &TimedRows, pair: &PairSpec<'_>) -> Result<TwoSides> {

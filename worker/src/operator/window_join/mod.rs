@@ -4,6 +4,7 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
+    sub_plan::Batches,
     traits::{Next, PairOperator, Side},
     two_sides::{BatchJoin, TwoSides},
 };
@@ -25,13 +26,15 @@ pub struct WindowJoin {
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
+    /// The rest of the output for the rows up to a position.
+    joined: Option<(Batches, SortPosition)>,
     memory: MemoryReservation,
 }
 
 impl WindowJoin {
     /// Creates the operator. Both `sides` must use the window end as their time column.
     pub fn new(plan: BatchJoin, sides: TwoSides, memory: MemoryReservation) -> Self {
-        Self { plan, sides, progress: Progress::default(), pending_watermark: None, memory }
+        Self { plan, sides, progress: Progress::default(), pending_watermark: None, joined: None, memory }
     }
 
     /// Enables spilling of buffered rows to `disk`.
@@ -63,17 +66,24 @@ impl PairOperator for WindowJoin {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         // Windows that end at or before this time (the watermark plus 1 ms) are complete.
         let until_ms = watermark.open_from_ms();
-        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
-        if let Some(upto) = self.sides.reach(until_ms)? {
+        // Each run of the join has as many due rows as fit into memory: those up to the position `upto`.
+        if self.joined.is_none()
+            && let Some(upto) = self.sides.reach(until_ms)?
+        {
             let (left, right) = (self.sides.left.take(upto)?, self.sides.right.take(upto)?);
             // The rows have already been read, so account for them even if that exceeds the pool's limit.
             let taken: usize = left.iter().chain(&right).map(batch_bytes).sum();
             self.memory.resize(self.sides.bytes() + taken);
-            if taken > 0 {
-                for batch in self.plan.join(left, right)? {
-                    next.rows(batch)?;
-                }
-            }
+            let batches: Batches =
+                if taken > 0 { self.plan.join(left, right)? } else { Box::new(std::iter::empty()) };
+            self.joined = Some((batches, upto));
+        }
+        if let Some((batches, _)) = &mut self.joined
+            && let Some(batch) = batches.next()
+        {
+            return next.rows(batch?);
+        }
+        if let Some(upto) = self.joined.take().map(|(_, upto)| upto) {
             self.sides.fit(&self.memory)?;
             if upto < SortPosition::end_of(until_ms) {
                 return Ok(());

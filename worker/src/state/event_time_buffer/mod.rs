@@ -6,25 +6,24 @@
 //!
 //! Rows with the same time and key are released in order of arrival: those on disk are always the older ones.
 
+mod parts;
+
 use std::sync::Arc;
 
-use arrow::{
-    array::{Array as _, BooleanArray, RecordBatch, TimestampMillisecondArray},
-    compute::{filter_record_batch, not},
-};
+use arrow::array::RecordBatch;
 use datafusion::{
     error::{DataFusionError, Result},
     execution::memory_pool::MemoryReservation,
     physical_expr::PhysicalExpr,
 };
 
+use self::parts::{Part, Parts};
 use super::{
     progress::Progress,
     sorted_runs::{Order, SortPosition, SortedRuns},
 };
 use crate::{
-    evaluate::{keys::evaluated, times::times},
-    own_bytes::batch_bytes,
+    evaluate::keys::evaluated,
     state::{Snapshot, StateChunk, key_group::key_groups, local_disk::LocalDisk},
 };
 
@@ -35,62 +34,16 @@ pub struct EventTimeBuffer {
     table: u16,
     key_groups: u16,
     /// The batches in memory.
-    parts: Vec<Part>,
-    /// The earliest time in memory, or `i64::MAX` if there are no rows.
-    first_ms: i64,
-    bytes: usize,
+    parts: Parts,
     /// `None` if all rows stay in memory.
     spilled: Option<SortedRuns>,
-}
-
-struct Part {
-    rows: RecordBatch,
-    bytes: usize,
-    first_ms: i64,
-    last_ms: i64,
-    /// Whether the rows are sorted by time.
-    is_sorted: bool,
-    /// The chunk from an earlier snapshot, reused so that the rows are stored only once.
-    chunk: Option<Arc<StateChunk>>,
-}
-
-impl Part {
-    /// Returns `None` for an empty batch. A row with a NULL time is due immediately.
-    fn of(rows: RecordBatch, time: usize) -> Result<Option<Self>> {
-        let times = times(rows.column(time))?;
-        let (mut range, mut is_sorted) = (None, true);
-        for time in (0..times.len()).map(|row| time_of(times, row)) {
-            let (first, last) = range.unwrap_or((time, time));
-            is_sorted &= last <= time;
-            range = Some((first.min(time), last.max(time)));
-        }
-        let bytes = batch_bytes(&rows);
-        Ok(range.map(|(first_ms, last_ms)| Self { rows, bytes, first_ms, last_ms, is_sorted, chunk: None }))
-    }
-
-    /// Splits the batch into the rows at or before `until_ms` and the later ones.
-    fn split(&self, until_ms: i64, time: usize) -> Result<(RecordBatch, RecordBatch)> {
-        let times = times(self.rows.column(time))?;
-        let is_due = |row: usize| time_of(times, row) <= until_ms;
-        let rows = self.rows.num_rows();
-        if self.is_sorted {
-            let due = (0..rows).take_while(|row| is_due(*row)).count();
-            return Ok((self.rows.slice(0, due), self.rows.slice(due, rows - due)));
-        }
-        let due: BooleanArray = (0..rows).map(|row| Some(is_due(row))).collect();
-        Ok((filter_record_batch(&self.rows, &due)?, filter_record_batch(&self.rows, &not(&due)?)?))
-    }
-}
-
-fn time_of(times: &TimestampMillisecondArray, row: usize) -> i64 {
-    if times.is_valid(row) { times.value(row) } else { i64::MIN }
 }
 
 impl EventTimeBuffer {
     /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
-        Self { order, table, key_groups, parts: Vec::new(), first_ms: i64::MAX, bytes: 0, spilled: None }
+        Self { order, table, key_groups, parts: Parts::default(), spilled: None }
     }
 
     /// Enables spilling to `disk`.
@@ -101,11 +54,6 @@ impl EventTimeBuffer {
     /// Returns the time column and partition keys by which rows are released.
     pub fn order(&self) -> &Order {
         &self.order
-    }
-
-    /// Returns the job's number of key groups.
-    pub fn key_groups(&self) -> u16 {
-        self.key_groups
     }
 
     /// Returns whether spilling is enabled.
@@ -122,39 +70,22 @@ impl EventTimeBuffer {
     /// Buffers rows without checking for lateness.
     pub fn hold(&mut self, batch: RecordBatch) -> Result<()> {
         if let Some(part) = Part::of(batch, self.order.time)? {
-            self.keep(part);
+            self.parts.push_newest(part)?;
         }
         Ok(())
     }
 
     /// Returns the on-time rows of `batch` and reports the late ones to `progress`.
     pub fn in_time(&self, batch: RecordBatch, progress: &mut Progress) -> Result<RecordBatch> {
-        self.later_than(progress.fired_ms, batch, progress)
-    }
-
-    /// Returns the rows of `batch` after `complete_ms`, and reports the others to `progress` as late.
-    pub fn later_than(
-        &self,
-        complete_ms: i64,
-        batch: RecordBatch,
-        progress: &mut Progress,
-    ) -> Result<RecordBatch> {
-        let times = times(batch.column(self.order.time))?;
-        if times.iter().flatten().all(|time| time > complete_ms) {
-            return Ok(batch);
-        }
-        let kept: BooleanArray =
-            (0..times.len()).map(|row| Some(times.is_null(row) || times.value(row) > complete_ms)).collect();
-        progress.drop_late(&filter_record_batch(&batch, &not(&kept)?)?, self.order.time)?;
-        Ok(filter_record_batch(&batch, &kept)?)
+        progress.later_than(progress.fired_ms, batch, self.order.time)
     }
 
     /// Reserves memory for the buffer plus `others` bytes, spilling first if necessary.
     pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
-        if !self.has_room(memory, self.bytes, others) {
+        if !self.has_room(memory, self.parts.bytes, others) {
             self.spill()?;
         }
-        memory.try_resize(self.bytes + others)
+        memory.try_resize(self.parts.bytes + others)
     }
 
     /// Tries to reserve `bytes + others`, with `bytes` limited to the operator's share. If spilling is
@@ -166,9 +97,7 @@ impl EventTimeBuffer {
     /// Spills all rows in memory, if spilling is enabled.
     pub fn spill(&mut self) -> Result<()> {
         let Some(spilled) = self.spilled.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
-        spilled.spill([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
-        (self.first_ms, self.bytes) = (i64::MAX, 0);
-        Ok(())
+        spilled.spill([self.parts.take_until(i64::MAX, self.order.time)])
     }
 
     /// Returns the position to pass to the next [`Self::take`], so that the rows up to `until_ms` are read in
@@ -176,25 +105,17 @@ impl EventTimeBuffer {
     /// no rows are due.
     pub fn reach(&mut self, until_ms: i64) -> Result<Option<SortPosition>> {
         let end = SortPosition::end_of(until_ms);
-        let in_memory = (self.first_ms <= until_ms).then_some(end);
+        let in_memory = (self.parts.first_ms() <= until_ms).then_some(end);
         let Some(spilled) = &self.spilled else { return Ok(in_memory) };
         let at_once_bytes = spilled.step_bytes().max(spilled.disk().at_once_bytes());
         match spilled.bytes_to(end) {
-            0 if self.bytes <= at_once_bytes || self.due_bytes(until_ms) <= at_once_bytes => {
+            0 if self.parts.bytes <= at_once_bytes || self.parts.due_bytes(until_ms) <= at_once_bytes => {
                 return Ok(in_memory);
             }
-            bytes if bytes + self.bytes <= spilled.step_bytes() => return Ok(Some(end)),
+            bytes if bytes + self.parts.bytes <= spilled.step_bytes() => return Ok(Some(end)),
             _ => self.spill()?,
         }
         Ok(self.spilled.as_ref().and_then(|spilled| spilled.reach(end)))
-    }
-
-    /// Returns the size of the batches in memory that have rows at or before `until_ms`.
-    fn due_bytes(&self, until_ms: i64) -> usize {
-        if self.first_ms > until_ms {
-            return 0;
-        }
-        self.parts.iter().filter(|part| part.first_ms <= until_ms).map(|part| part.bytes).sum()
     }
 
     /// Removes and returns the rows up to and including `upto`.
@@ -203,13 +124,15 @@ impl EventTimeBuffer {
             // The step ends within one timestamp, and only spilled rows are sorted by key hash.
             self.spill()?;
         }
-        let mut taken = self.take_from_memory(upto.time_ms)?;
+        let mut taken = self.parts.take_until(upto.time_ms, self.order.time)?;
         if let Some(spilled) = &mut self.spilled {
             let from_disk = spilled.take(upto)?;
             taken.splice(..0, from_disk.rows);
-            let newer = self.parts.len();
-            from_disk.rest.into_iter().try_for_each(|rest| self.hold(rest))?;
-            self.parts.rotate_left(newer);
+            for rest in from_disk.rest.into_iter().rev() {
+                if let Some(part) = Part::of(rest, self.order.time)? {
+                    self.parts.push_oldest(part);
+                }
+            }
         }
         Ok(taken)
     }
@@ -219,41 +142,15 @@ impl EventTimeBuffer {
         self.take(SortPosition::end_of(until_ms))
     }
 
-    fn take_from_memory(&mut self, until_ms: i64) -> Result<Vec<RecordBatch>> {
-        if self.first_ms > until_ms {
-            return Ok(Vec::new());
-        }
-        let mut taken = Vec::new();
-        for part in std::mem::take(&mut self.parts) {
-            if part.last_ms <= until_ms {
-                taken.push(part.rows);
-            } else if part.first_ms > until_ms {
-                self.parts.push(part);
-            } else {
-                let (due, rest) = part.split(until_ms, self.order.time)?;
-                taken.push(due);
-                self.parts.extend(Part::of(rest, self.order.time)?);
-            }
-        }
-        self.first_ms = self.parts.iter().map(|part| part.first_ms).min().unwrap_or(i64::MAX);
-        self.bytes = self.parts.iter().map(|part| part.bytes).sum();
-        Ok(taken)
-    }
-
-    /// Iterates over the batches in memory, ignoring spilled rows.
-    pub fn rows(&self) -> impl Iterator<Item = &RecordBatch> {
-        self.parts.iter().map(|part| &part.rows)
-    }
-
     /// Returns the size of the rows in memory.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.parts.bytes
     }
 
     /// Adds all rows to a snapshot. Unchanged batches reuse their earlier chunks.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         self.spilled.iter().for_each(|spilled| spilled.snapshot(snapshot));
-        for part in &mut self.parts {
+        for part in self.parts.by_position.values_mut() {
             let chunk = match &part.chunk {
                 Some(chunk) => chunk,
                 None => {
@@ -287,16 +184,11 @@ impl EventTimeBuffer {
         {
             return Ok(());
         }
-        if let Some(part) = Part::of(chunk.rows.clone(), self.order.time)? {
-            self.keep(Part { chunk: Some(chunk), ..part });
+        if let Some(mut part) = Part::of(chunk.rows.clone(), self.order.time)? {
+            part.chunk = Some(chunk);
+            self.parts.push_newest(part)?;
         }
         Ok(())
-    }
-
-    fn keep(&mut self, part: Part) {
-        self.first_ms = self.first_ms.min(part.first_ms);
-        self.bytes += part.bytes;
-        self.parts.push(part);
     }
 }
 

@@ -72,3 +72,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn small_batches_share_chunks_and_leave_on_time_in_any_order() {
+    let columns = schema(&["id"], "t");
+    let mut held = EventTimeBuffer::new(1, Vec::new(), 0, KEY_GROUPS);
+    (0..5000).for_each(|id| held.hold(batch(&columns, &[[id, id % 50]])).unwrap());
+    let mut snapshot = Snapshot::default();
+    held.snapshot(&mut snapshot).unwrap();
+    assert!(snapshot.chunks.len() < 16, "{} chunks", snapshot.chunks.len());
+    for now in 0..50 {
+        let taken = held.take_until(now).unwrap();
+        let ids = taken.iter().flat_map(|rows| rows.column(0).as_primitive::<Int64Type>().values());
+        assert!(ids.copied().eq((now..5000).step_by(50)));
+    }
+    assert_eq!(held.bytes(), 0);
+}

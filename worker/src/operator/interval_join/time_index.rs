@@ -1,0 +1,229 @@
+//! Finds rows by the hash of their key and a range of times, without visiting the key's other rows.
+
+use std::{collections::BTreeSet, ops::RangeInclusive};
+
+use arrow::{array::RecordBatch, buffer::ScalarBuffer};
+use datafusion::error::Result;
+use hashbrown::HashTable;
+use smallvec::SmallVec;
+
+use crate::{
+    evaluate::{keys::evaluated, times::times},
+    state::{key_group::hashes, sorted_runs::Order},
+};
+
+/// The most pairs that one search returns, and so the most rows of an output batch.
+pub(super) const PAIRS_MAX: usize = 8192;
+/// A key's list becomes a tree when a row that is out of order would move more entries than this.
+const MOVED_ENTRIES_MAX: usize = 256;
+/// The size of an entry in a list or a tree, which are about two thirds full.
+const ENTRY_BYTES: usize = 24;
+
+/// The inclusive range of one row's time minus that of another. Either bound may be negative.
+#[derive(Debug, Clone, Copy)]
+pub struct Bounds {
+    pub lower_ms: i64,
+    pub upper_ms: i64,
+}
+
+impl Bounds {
+    /// Returns the bounds with the two rows swapped.
+    pub(super) fn swapped(self) -> Self {
+        Self { lower_ms: self.upper_ms.saturating_neg(), upper_ms: self.lower_ms.saturating_neg() }
+    }
+
+    pub(super) fn length_ms(self) -> i64 {
+        self.upper_ms.saturating_sub(self.lower_ms).max(0)
+    }
+
+    /// Returns the times that the second row may have if the first is within `times`.
+    pub(super) fn matching(self, times: &RangeInclusive<i64>) -> RangeInclusive<i64> {
+        times.start().saturating_sub(self.upper_ms)..=times.end().saturating_sub(self.lower_ms)
+    }
+}
+
+pub(super) fn overlap(one: &RangeInclusive<i64>, other: &RangeInclusive<i64>) -> bool {
+    one.start() <= other.end() && other.start() <= one.end()
+}
+
+/// Returns the smallest range that contains both.
+pub(super) fn covering(one: &RangeInclusive<i64>, other: &RangeInclusive<i64>) -> RangeInclusive<i64> {
+    *one.start().min(other.start())..=*one.end().max(other.end())
+}
+
+/// Rows with their key hashes and their times, none of which is NULL.
+pub(super) struct HashedRows {
+    pub rows: RecordBatch,
+    pub hashes: Vec<u64>,
+    pub times: ScalarBuffer<i64>,
+    /// From the earliest to the latest time.
+    pub span: RangeInclusive<i64>,
+}
+
+impl HashedRows {
+    pub fn of(rows: RecordBatch, order: &Order) -> Result<Self> {
+        let hashes = hashes(&evaluated(&order.keys, &rows)?, rows.num_rows())?;
+        Self::new(rows, hashes, order.time)
+    }
+
+    pub fn new(rows: RecordBatch, hashes: Vec<u64>, time: usize) -> Result<Self> {
+        let times = times(rows.column(time))?.values().clone();
+        let (first, last) = times
+            .iter()
+            .fold((i64::MAX, i64::MIN), |(first, last), time| (first.min(*time), last.max(*time)));
+        Ok(Self { rows, hashes, times, span: first..=last })
+    }
+}
+
+/// The time and the id of a row.
+type Entry = (i64, u64);
+
+/// The rows of one key hash, in order.
+enum Entries {
+    List(SmallVec<[Entry; 1]>),
+    Tree(BTreeSet<Entry>),
+}
+
+impl Entries {
+    fn insert(&mut self, entry: Entry) {
+        match self {
+            Self::List(list) if list.last().is_none_or(|last| *last < entry) => list.push(entry),
+            Self::List(list) => match list.partition_point(|known| *known < entry) {
+                at if list.len() - at <= MOVED_ENTRIES_MAX => list.insert(at, entry),
+                _ => *self = Self::Tree(list.iter().copied().chain([entry]).collect()),
+            },
+            Self::Tree(tree) => _ = tree.insert(entry),
+        }
+    }
+
+    /// Visits the entries from `first` on, and returns the one at which `stops` is true.
+    fn visit(&self, first: Entry, stops: impl FnMut(&Entry) -> bool) -> Option<Entry> {
+        match self {
+            Self::List(list) => {
+                list[list.partition_point(|known| *known < first)..].iter().copied().find(stops)
+            }
+            Self::Tree(tree) => tree.range(first..).copied().find(stops),
+        }
+    }
+
+    /// Removes the entries up to `until_ms`, and returns how many remain.
+    fn remove_until(&mut self, until_ms: i64) -> usize {
+        match self {
+            Self::List(list) => {
+                list.retain(|entry| entry.0 > until_ms);
+                if list.capacity() > 4 * list.len() {
+                    list.shrink_to_fit();
+                }
+                list.len()
+            }
+            Self::Tree(tree) => {
+                tree.retain(|entry| entry.0 > until_ms);
+                tree.len()
+            }
+        }
+    }
+}
+
+/// Where a search continues.
+#[derive(Default)]
+pub(super) struct Cursor {
+    /// The first row that may have more matches.
+    pub row: usize,
+    entry: Option<Entry>,
+}
+
+/// Which stored rows have not expired.
+#[derive(Clone, Copy)]
+pub(super) struct Retention {
+    /// Rows up to this time expired at the last watermark.
+    pub expired_ms: i64,
+    /// The rows from this id on came after that watermark, and stay at least until the next.
+    pub recent_id: u64,
+    /// No row that is kept is earlier.
+    pub first_ms: i64,
+}
+
+impl Retention {
+    pub const ALL: Self = Self { expired_ms: i64::MIN, recent_id: 0, first_ms: i64::MIN };
+
+    pub fn keeps(self, time_ms: i64, id: u64) -> bool {
+        time_ms > self.expired_ms || id >= self.recent_id
+    }
+}
+
+/// The ids of rows by key hash and time.
+#[derive(Default)]
+pub(super) struct TimeIndex {
+    keys: HashTable<(u64, Entries)>,
+    entries: usize,
+}
+
+impl TimeIndex {
+    /// Adds rows with consecutive ids.
+    pub fn insert(&mut self, rows: &HashedRows, first_id: u64) {
+        for ((hash, time), id) in rows.hashes.iter().zip(rows.times.iter()).zip(first_id..) {
+            let slot = self.keys.entry(table_hash(*hash), |key| key.0 == *hash, |key| table_hash(key.0));
+            slot.or_insert_with(|| (*hash, Entries::List(SmallVec::new()))).into_mut().1.insert((*time, id));
+        }
+        self.entries += rows.hashes.len();
+    }
+
+    /// Returns the next pairs of a position in `rows` and an id. `bounds` are those of a time in `rows` minus
+    /// a time in the index.
+    pub fn find(
+        &self,
+        rows: &HashedRows,
+        bounds: Bounds,
+        retention: Retention,
+        cursor: &mut Cursor,
+    ) -> (Vec<u32>, Vec<u64>) {
+        let mut positions = Vec::new();
+        let mut ids = Vec::new();
+        for (row, hash) in rows.hashes.iter().enumerate().skip(cursor.row) {
+            let Some((_, entries)) = self.keys.find(table_hash(*hash), |key| key.0 == *hash) else {
+                continue;
+            };
+            let (first_ms, last_ms) = bounds.matching(&(rows.times[row]..=rows.times[row])).into_inner();
+            let first = cursor.entry.take().unwrap_or((first_ms.max(retention.first_ms), 0));
+            let rest = entries.visit(first, |&(time_ms, id)| {
+                let stops = time_ms > last_ms || ids.len() == PAIRS_MAX;
+                if !stops && retention.keeps(time_ms, id) {
+                    positions.push(row as u32);
+                    ids.push(id);
+                }
+                stops
+            });
+            if rest.is_some_and(|(time_ms, _)| time_ms <= last_ms) {
+                *cursor = Cursor { row, entry: rest };
+                return (positions, ids);
+            }
+        }
+        cursor.row = rows.hashes.len();
+        (positions, ids)
+    }
+
+    /// Removes the rows up to `until_ms`. This visits all rows.
+    pub fn remove_until(&mut self, until_ms: i64) {
+        let keys_before = self.keys.len();
+        self.entries = 0;
+        self.keys.retain(|(_, entries)| {
+            let remaining = entries.remove_until(until_ms);
+            self.entries += remaining;
+            remaining > 0
+        });
+        self.keys.shrink_to(keys_before.min(4 * self.keys.len()), |key| table_hash(key.0));
+    }
+
+    pub fn row_count(&self) -> usize {
+        self.entries
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.keys.allocation_size() + (self.entries - self.keys.len()) * ENTRY_BYTES
+    }
+}
+
+/// The table tells keys apart by their highest bits, but those choose the subtask and so hardly vary.
+fn table_hash(hash: u64) -> u64 {
+    hash.rotate_left(32)
+}
