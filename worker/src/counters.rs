@@ -6,7 +6,7 @@ use std::{
     pin::pin,
     sync::{
         OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
@@ -133,6 +133,10 @@ pub struct TaskCounters {
     pub barrier: Counter,
     /// The number of stop-with-savepoint barriers that have reached the task.
     pub last_barriers: Counter,
+    /// The time that a batch needs because of fixed costs in this streaming task or downstream.
+    pub batch_ms: AtomicU32,
+    /// Set while a source emits a batch in parts. A watermark between them would make more rows late.
+    pub is_within_batch: AtomicBool,
     pub event_time: EventTime,
     pub lookup_cache: LookupCache,
     /// Set when the task has finished its part of a batch `INSERT`.

@@ -20,6 +20,8 @@ pub mod checkpoint_storage;
 pub mod locked_dir;
 pub mod user_code;
 pub mod provider;
+pub mod throughput;
+pub mod batch_limit;
 pub mod source;
 pub mod lookup;
 pub mod writer;

@@ -91,6 +91,10 @@ pub trait SourceReader: Send {
     /// Waits for the next event, or returns `None` at the end of the input. Must be cancel safe.
     async fn next(&mut self) -> Result<Option<SourceEvent>>;
 
+    /// Asks for at most `rows` in each further batch, which is from 1 to [`OpenReader::batch_rows`]. A barrier
+    /// waits for a whole batch, so a reader that ignores this delays checkpoints behind a slow sink.
+    fn limit_batch_rows(&mut self, _rows: usize) {}
+
     /// Returns the positions just after the events returned so far, for all started splits, including
     /// finished ones.
     fn positions(&self) -> Result<Vec<SplitPosition>>;

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use thalweg_connector_core::{
     error::{Error, Result},
     lease::Lease,
+    throughput::FlushLimit,
     writer::{SinkOutcome, SinkWriter},
 };
 use thalweg_graph::{
@@ -148,6 +149,7 @@ impl BufferedWriter {
             target,
             lease: Lease::current(),
             pending: Pending::default(),
+            limit: FlushLimit::default(),
             bytes_written: 0,
         };
         let (commands, receiver) = mpsc::channel(QUEUED_BATCHES_MAX);
@@ -218,6 +220,8 @@ struct Buffer {
     target: Box<dyn FlushTarget>,
     lease: Lease,
     pending: Pending,
+    /// Keeps flushes short if the database is slow, since a barrier waits for one.
+    limit: FlushLimit,
     bytes_written: u64,
 }
 
@@ -255,8 +259,12 @@ impl Buffer {
         pending.bytes += batch.get_array_memory_size();
         pending.since.get_or_insert_with(Instant::now);
         pending.batches.push(batch);
-        if pending.rows >= self.options.max_rows || pending.bytes >= self.options.max_bytes {
+        if pending.rows >= self.options.max_rows.min(self.limit.rows())
+            || pending.bytes >= self.options.max_bytes
+        {
+            let (rows, start) = (pending.rows, Instant::now());
             self.flush().await?;
+            self.limit.record(rows, start.elapsed());
         }
         Ok(())
     }

@@ -100,6 +100,10 @@ impl SourceReader for JdbcReader {
         Ok(Some(SourceEvent::End { split: number }))
     }
 
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.batch_rows = rows;
+    }
+
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         let encoded = |(split, position): &(Split, ResumePosition)| {
             Ok(SplitPosition { split: split.display.clone(), position: position.encode()? })

@@ -1,4 +1,4 @@
-//! The capacity of a subpartition queue: a byte semaphore whose limit can change while it is in use.
+//! The capacity of a subpartition queue: a byte semaphore that lets an oversized batch pass alone.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 /// A budget of bytes from which queued items reserve shares.
 pub struct ByteBudget {
     usage: Mutex<Usage>,
-    /// Notified when bytes are released, the limit is raised, or the budget is closed.
+    /// Notified when bytes are released or the budget is closed.
     changed: Notify,
 }
 
@@ -64,17 +64,9 @@ impl ByteBudget {
         }
     }
 
-    /// Returns the current limit in bytes.
+    /// Returns the limit in bytes.
     pub fn limit(&self) -> usize {
         self.usage.lock().limit
-    }
-
-    /// Changes the limit. Existing shares stay valid even if they exceed it.
-    pub fn set_limit(&self, limit: usize) {
-        let before = std::mem::replace(&mut self.usage.lock().limit, limit);
-        if limit > before {
-            self.changed.notify_waiters();
-        }
     }
 
     /// Makes all pending and future reservations fail.
@@ -98,26 +90,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_limit_may_change_while_a_reservation_waits() {
-        let budget = ByteBudget::new(100);
-        let first = budget.take(80).await.unwrap();
-        let mut second = Box::pin(budget.take(80));
+    async fn closing_fails_a_reservation_that_waits() {
+        let budget = ByteBudget::new(10);
+        let _first = budget.take(20).await.unwrap();
+        let mut second = Box::pin(budget.take(1));
         assert!(poll!(second.as_mut()).is_pending());
-        budget.set_limit(10);
-        assert!(poll!(second.as_mut()).is_pending());
-        budget.set_limit(160);
-        let second = second.await.unwrap();
-        // The limit drops below the reserved bytes. Nothing is granted until the budget is empty, and then
-        // one request of any size.
-        budget.set_limit(10);
-        let mut third = Box::pin(budget.take(20));
-        drop(first);
-        assert!(poll!(third.as_mut()).is_pending());
-        drop(second);
-        let _third = third.await.unwrap();
-        let mut fourth = Box::pin(budget.take(1));
-        assert!(poll!(fourth.as_mut()).is_pending());
         budget.close();
-        assert!(fourth.await.is_err());
+        assert!(second.await.is_err());
     }
 }

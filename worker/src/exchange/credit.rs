@@ -1,121 +1,108 @@
-//! The consumer's side of credit-based flow control for a remote channel.
+//! Bounds the rows in flight between two streaming tasks, wherever they wait: in a queue, a socket or a decoder.
 //!
-//! The producer starts with a full window of credit, in bytes, and the consumer returns credit as it takes
-//! blocks. A slow consumer withholds part of it, so that only about half a second of work is in flight. For
-//! example, with a 1 MiB window and a consumer that processes 200 KiB/s, about 100 KiB circulate and the rest
-//! is withheld.
-//!
-//! A block is an encoded batch of rows, and `ThroughputEstimator` measures the consumer's throughput.
+//! The consumer reports how many rows of a channel it has processed, and how many more it can process in the time
+//! of two batches. A producer that is so far ahead reads no more input. Signals need no credit.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::throughput::ThroughputEstimator;
+use serde::{Deserialize, Serialize};
+use thalweg_connector_core::throughput::Throughput;
 
-/// The effective window never shrinks below this, however slow the consumer is.
-const WINDOW_BYTES_MIN: usize = 16 << 10;
+/// Four full batches keep a fast consumer busy. More would delay a barrier if the consumer turned slow.
+const WINDOW_BATCHES_MAX: usize = 4;
+const FULL_BATCH_ROWS: usize = 8192;
 
-/// Decides when a consumer returns credit to one channel's producer, and how much.
-#[derive(Debug)]
-pub struct Credit {
-    /// The full window: the most bytes that may be in flight.
-    window_bytes: usize,
-    /// Bytes consumed for which no credit has been returned yet.
-    owed_bytes: usize,
-    /// The size of the largest block so far.
-    largest_bytes: usize,
-    throughput: ThroughputEstimator,
+/// A consumer's report to one producer. It replaces all earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowCredit {
+    /// The rows that the consumer has processed since the channel was opened.
+    pub processed_rows: u64,
+    /// The producer waits while this many further rows are in flight.
+    pub window_rows: u64,
+    /// The time that a batch needs because of fixed costs in the consumer or further downstream.
+    pub batch_ms: u32,
 }
 
-impl Credit {
-    /// Creates the state for a channel whose producer starts with `window_bytes` of credit.
-    pub fn new(window_bytes: u32) -> Self {
-        let throughput = ThroughputEstimator::default();
-        Self { window_bytes: window_bytes as usize, owed_bytes: 0, largest_bytes: 0, throughput }
+impl RowCredit {
+    /// For a consumer that takes no barriers.
+    pub const UNLIMITED: Self = Self::first(u64::MAX);
+
+    /// Returns the credit of a channel whose consumer has processed nothing yet.
+    pub const fn first(window_rows: u64) -> Self {
+        Self { processed_rows: 0, window_rows, batch_ms: 0 }
     }
 
-    /// Records that the consumer has finished the previous block and wants the next.
-    pub fn asked(&mut self, now: Instant) {
-        self.throughput.asked(now);
+    /// Returns whether a producer that has sent so many rows may go on.
+    pub fn has_room(&self, sent_rows: u64) -> bool {
+        sent_rows.saturating_sub(self.processed_rows) < self.window_rows
+    }
+}
+
+/// Computes one channel's credit from the time between taking an event and asking for the next.
+#[derive(Debug)]
+pub struct RowWindow {
+    throughput: Throughput,
+    /// The rows of the event that the consumer works on, and when it took them.
+    current: Option<(usize, Instant)>,
+    processed_rows: u64,
+    reported: RowCredit,
+}
+
+impl RowWindow {
+    /// Starts with room for batches of `first_rows`.
+    pub fn new(first_rows: usize) -> Self {
+        let throughput = Throughput::new(first_rows);
+        Self { throughput, current: None, processed_rows: 0, reported: RowCredit::first(0) }
     }
 
-    /// Records that the consumer took a block, and returns the credit to send, which may be 0.
-    ///
-    /// Credit accumulates to a quarter of the effective window before it is sent, unless `is_last` says that
-    /// no further block has arrived.
-    pub fn taken(&mut self, block_bytes: usize, is_last: bool, now: Instant) -> u32 {
-        self.throughput.handed_out(block_bytes, now);
-        let block_bytes = block_bytes.min(self.window_bytes);
-        self.owed_bytes += block_bytes;
-        self.largest_bytes = self.largest_bytes.max(block_bytes);
-        // Allow two blocks, so that one can be in flight while the consumer works on the other.
-        let min_bytes = WINDOW_BYTES_MIN.max(2 * self.largest_bytes).min(self.window_bytes);
-        let window_bytes = self.throughput.limit(min_bytes..=self.window_bytes);
-        let due_bytes = self.owed_bytes.saturating_sub(self.window_bytes - window_bytes);
-        let is_due = due_bytes >= window_bytes / 4 || is_last;
-        self.grant(if is_due { due_bytes } else { 0 })
+    /// Records that the consumer took an event. A signal has no rows.
+    pub fn taken(&mut self, rows: usize, now: Instant) {
+        self.current = Some((rows, now));
     }
 
-    /// Returns whether any credit is being withheld.
-    pub fn is_held_back(&self) -> bool {
-        self.owed_bytes > 0
-    }
-
-    /// Returns all withheld credit. Called when nothing has arrived for a while, because the next block may
-    /// need the full window.
-    pub fn all(&mut self) -> u32 {
-        self.grant(self.owed_bytes)
-    }
-
-    fn grant(&mut self, bytes: usize) -> u32 {
-        self.owed_bytes -= bytes;
-        // `bytes` is at most the window, which fits in a `u32`.
-        bytes as u32
+    /// Records that the consumer asks for the next event. Returns a credit if one is worth sending.
+    pub fn asked(&mut self, batch_ms: u32, now: Instant) -> Option<RowCredit> {
+        let (rows, taken) = self.current.take()?;
+        self.throughput.record(rows, now - taken, Duration::from_millis(batch_ms.into()));
+        self.processed_rows += rows as u64;
+        let window_rows = self.throughput.rows(2).min(WINDOW_BATCHES_MAX * rows.max(FULL_BATCH_ROWS)) as u64;
+        let unreported_rows = self.processed_rows - self.reported.processed_rows;
+        let is_due =
+            4 * unreported_rows >= self.reported.window_rows || 2 * window_rows < self.reported.window_rows;
+        is_due.then(|| {
+            self.reported = RowCredit { processed_rows: self.processed_rows, window_rows, batch_ms };
+            self.reported
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
-    const WINDOW: u32 = 1 << 20;
-    const BLOCK: usize = 20 << 10;
-
-    /// Consumes 100 blocks, spending `work` on each. Returns the bytes then in flight if the producer uses
-    /// all its credit.
-    fn in_flight(credit: &mut Credit, work: Duration, is_last: bool) -> usize {
-        let mut now = Instant::now();
-        let mut in_flight = WINDOW as usize;
-        for _ in 0..100 {
-            credit.asked(now);
-            in_flight -= BLOCK;
-            in_flight += credit.taken(BLOCK, is_last, now) as usize;
-            now += work;
+    /// Consumes 1,000 batches, and returns the credits. Checks that the producer is never left waiting.
+    fn credits(rows: usize, work: Duration, pause: Duration) -> Vec<RowCredit> {
+        let (mut window, mut now) = (RowWindow::new(1), Instant::now());
+        let mut credits = Vec::new();
+        for batches in 1..=1_000 {
+            window.taken(rows, now);
+            credits.extend(window.asked(0, now + work));
+            now += work + pause;
+            assert!(credits.last().unwrap().has_room(batches * rows as u64));
         }
-        in_flight
+        credits
     }
 
     #[test]
-    fn bytes_in_flight_follow_the_consumers_throughput() {
-        let mut fast = Credit::new(WINDOW);
-        assert!(in_flight(&mut fast, Duration::from_micros(10), false) > WINDOW as usize / 2);
-        // At 200 KiB/s, half a second is 100 KiB. Credit is returned in steps of a quarter of that.
-        let mut slow = Credit::new(WINDOW);
-        let bytes = in_flight(&mut slow, Duration::from_millis(100), false);
-        assert!((60 << 10..=110 << 10).contains(&bytes), "{bytes}");
-        assert!(slow.is_held_back());
+    fn a_slow_consumer_has_a_small_window_from_the_start() {
+        let credits = credits(3, Duration::from_millis(30), Duration::ZERO);
+        assert!(credits.iter().all(|credit| credit.window_rows <= 21));
     }
 
     #[test]
-    fn a_waiting_consumer_returns_all_credit() {
-        let mut fast = Credit::new(WINDOW);
-        assert_eq!(in_flight(&mut fast, Duration::from_micros(10), true), WINDOW as usize);
-        assert!(!fast.is_held_back());
-        let mut slow = Credit::new(WINDOW);
-        let bytes = in_flight(&mut slow, Duration::from_secs(1), false);
-        // Without this, a block larger than the effective window could never be sent.
-        assert_eq!(bytes + slow.all() as usize, WINDOW as usize);
-        assert!(!slow.is_held_back());
+    fn a_consumer_that_waits_for_rows_is_not_slow_and_reports_rarely() {
+        let credits = credits(100, Duration::from_micros(10), Duration::from_secs(1));
+        assert_eq!(credits.last().unwrap().window_rows, 32_768);
+        assert!(credits.len() < 60, "{}", credits.len());
     }
 }

@@ -11,7 +11,6 @@ use std::{
         Arc,
         atomic::{AtomicU32, Ordering::Relaxed},
     },
-    time::{Duration, Instant},
 };
 
 use arrow::buffer::Buffer;
@@ -29,16 +28,12 @@ use tokio::{
 
 use super::{
     connection::{self, Outgoing},
-    credit::Credit,
+    credit::RowCredit,
     event::Signal,
     fetch_failed::FetchFailed,
     frame::{ChannelId, FetchRequest, Frame, OpenRequest, Role},
     partition_store::chain,
 };
-
-/// Withheld credit is released after waiting this long for a block, because the producer may need it to send
-/// a large one.
-const WITHHELD_CREDIT_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Opens channels to other workers, connecting on demand.
 pub struct DataClient {
@@ -55,8 +50,8 @@ pub struct DataClient {
 type Slot = tokio::sync::Mutex<Option<Arc<Connection>>>;
 
 struct Connection {
-    /// Unbounded, but carries only one request and `Close` per channel and at most one `Credit` per received
-    /// block.
+    /// Unbounded, but carries only one request and `Close` per channel and at most two credits per received
+    /// frame.
     outgoing: mpsc::UnboundedSender<Outgoing>,
     channels: Arc<Mutex<Channels>>,
     next_id: AtomicU32,
@@ -127,7 +122,7 @@ impl DataClient {
             channels.open.insert(id, sender);
         }
         connection.send(request(id));
-        Ok(RemoteChannel { id, partition, connection, incoming, credit: Credit::new(window_bytes) })
+        Ok(RemoteChannel { id, partition, connection, incoming, window_bytes, owed_bytes: 0 })
     }
 
     async fn connection(&self, address: &str) -> Result<Arc<Connection>, String> {
@@ -237,17 +232,19 @@ pub struct RemoteChannel {
     partition: ResultPartitionId,
     connection: Arc<Connection>,
     incoming: mpsc::UnboundedReceiver<Incoming>,
-    credit: Credit,
+    window_bytes: u32,
+    /// The bytes taken for which no credit has been returned yet.
+    owed_bytes: u32,
 }
 
 impl RemoteChannel {
     /// Returns the next block or signal, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Received>, FetchFailed> {
-        self.credit.asked(Instant::now());
-        let why = match self.receive().await {
+        self.return_credit();
+        let why = match self.incoming.recv().await {
             Some(Incoming::Block(block, _held)) => {
-                let credit = self.credit.taken(block.len(), self.incoming.is_empty(), Instant::now());
-                self.send_credit(credit);
+                self.owed_bytes += block.len().min(self.window_bytes as usize) as u32;
+                self.return_credit();
                 return Ok(Some(Received::Block(block)));
             }
             Some(Incoming::Signal(signal)) => return Ok(Some(Received::Signal(signal))),
@@ -270,21 +267,15 @@ impl RemoteChannel {
         }
     }
 
-    /// Waits for the next frame, and releases withheld credit if none arrives soon.
-    async fn receive(&mut self) -> Option<Incoming> {
-        if self.credit.is_held_back() && self.incoming.is_empty() {
-            if let Ok(incoming) = timeout(WITHHELD_CREDIT_TIMEOUT, self.incoming.recv()).await {
-                return incoming;
-            }
-            let bytes = self.credit.all();
-            self.send_credit(bytes);
-        }
-        self.incoming.recv().await
+    /// Passes a row credit on to the producer.
+    pub fn grant(&self, credit: RowCredit) {
+        self.connection.send(Frame::RowCredit(self.id, credit));
     }
 
-    fn send_credit(&self, bytes: u32) {
-        if bytes > 0 {
-            self.connection.send(Frame::Credit(self.id, bytes));
+    /// Returns credit in quarters of the window, or once nothing more has arrived: a block may need all of it.
+    fn return_credit(&mut self) {
+        if self.owed_bytes > 0 && (self.owed_bytes >= self.window_bytes / 4 || self.incoming.is_empty()) {
+            self.connection.send(Frame::Credit(self.id, std::mem::take(&mut self.owed_bytes)));
         }
     }
 }

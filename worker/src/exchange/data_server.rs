@@ -14,7 +14,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
     net::TcpListener,
     runtime::Handle,
-    sync::{Semaphore, mpsc},
+    sync::{Semaphore, mpsc, watch},
     task::JoinSet,
 };
 use tokio_util::task::AbortOnDropHandle;
@@ -22,6 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     block::{BlockEncoder, EncodedBlock},
     connection::{self, Outgoing},
+    credit::RowCredit,
     fetch_failed::FetchFailed,
     frame::{ChannelId, FetchRequest, Frame, OpenRequest, Role},
     partition_store::{PartitionStore, chain},
@@ -104,6 +105,8 @@ async fn serve_opened(stream: DataStream, peer: SocketAddr, store: Arc<Partition
 /// An open channel. Dropping it aborts its sender.
 struct Channel {
     credit: Arc<Semaphore>,
+    /// Shuffle files need none.
+    row_credit: Option<watch::Sender<Option<RowCredit>>>,
     _sending: AbortOnDropHandle<()>,
 }
 
@@ -142,15 +145,26 @@ async fn serve(
             Some(Frame::Open(id, request)) => {
                 let sender = channel_sender(id, request.window_bytes);
                 let credit = Arc::clone(&sender.credit);
-                let sending =
-                    compute.spawn(async move { sender.end(sender.send_queue(request).await).await });
-                channels.insert(id, Channel { credit, _sending: AbortOnDropHandle::new(sending) });
+                let (row_credit, row_credits) = watch::channel(None);
+                let sending = compute
+                    .spawn(async move { sender.end(sender.send_queue(request, row_credits).await).await });
+                channels.insert(
+                    id,
+                    Channel {
+                        credit,
+                        row_credit: Some(row_credit),
+                        _sending: AbortOnDropHandle::new(sending),
+                    },
+                );
             }
             Some(Frame::Fetch(id, request)) => {
                 let sender = channel_sender(id, request.window_bytes);
                 let credit = Arc::clone(&sender.credit);
                 let sending = tokio::spawn(async move { sender.end(sender.send_files(request).await).await });
-                channels.insert(id, Channel { credit, _sending: AbortOnDropHandle::new(sending) });
+                channels.insert(
+                    id,
+                    Channel { credit, row_credit: None, _sending: AbortOnDropHandle::new(sending) },
+                );
             }
             Some(Frame::Credit(id, bytes)) => {
                 if let Some(channel) = channels.get(&id) {
@@ -159,6 +173,11 @@ async fn serve(
                         return Err(protocol_error("a channel was given more credit than it took"));
                     }
                     channel.credit.add_permits(bytes);
+                }
+            }
+            Some(Frame::RowCredit(id, credit)) => {
+                if let Some(Channel { row_credit: Some(row_credit), .. }) = channels.get(&id) {
+                    row_credit.send_replace(Some(credit));
                 }
             }
             Some(Frame::Close(id)) => {
@@ -193,9 +212,22 @@ impl ChannelSender {
         self.send(last.into()).await;
     }
 
-    async fn send_queue(&self, request: OpenRequest) -> Result<(), FetchFailed> {
+    async fn send_queue(
+        &self,
+        request: OpenRequest,
+        mut row_credits: watch::Receiver<Option<RowCredit>>,
+    ) -> Result<(), FetchFailed> {
         let queue = self.store.take(&request).await?;
-        self.send_items(queue).await.map_err(|why| FetchFailed { partition: request.partition, why })
+        let producer = queue.credits().clone();
+        let mut sending = pin!(self.send_items(queue));
+        loop {
+            tokio::select! {
+                sent = &mut sending => return sent.map_err(|why| FetchFailed { partition: request.partition, why }),
+                Ok(()) = row_credits.changed() => {
+                    producer.send_replace(*row_credits.borrow());
+                }
+            }
+        }
     }
 
     async fn send_items(&self, mut queue: QueueReader) -> Result<(), String> {

@@ -1,8 +1,8 @@
 //! The wire format of data connections. A frame is a 12-byte header followed by a body.
 //!
-//! The consuming worker connects and sends `Open`, `Fetch`, `Credit` and `Close`. The producing worker sends
-//! `Block`, `Signal`, `End` and `Failed`. On a pipelined channel, a block is the next part of an Arrow IPC
-//! stream. On a blocking one, it is a chunk of shuffle files.
+//! The consuming worker connects and sends `Open`, `Fetch`, `Credit`, `RowCredit` and `Close`. The producing
+//! worker sends `Block`, `Signal`, `End` and `Failed`. On a pipelined channel, a block is the next part of an
+//! Arrow IPC stream. On a blocking one, it is a chunk of shuffle files.
 //!
 //! The peer is not trusted: every length has a limit, and an invalid frame closes the connection.
 
@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thalweg_graph::exchange::{ResultPartitionId, SubpartitionRange};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::{event::Signal, fetch_failed::FetchFailed};
+use super::{credit::RowCredit, event::Signal, fetch_failed::FetchFailed};
 
 /// Magic bytes and the protocol version. Each side sends them after authentication, before its first frame.
-pub const PREFACE: [u8; 8] = *b"THALWEG\x03";
+pub const PREFACE: [u8; 8] = *b"THALWEG\x04";
 /// The length of a frame header.
 pub const HEADER_BYTES: usize = 12;
 /// The maximum body size of frames other than blocks.
@@ -66,6 +66,8 @@ pub enum Frame {
     Fetch(ChannelId, FetchRequest),
     /// Allows the producer to send this many more bytes.
     Credit(ChannelId, u32),
+    /// Bounds the rows that the producer's task may be ahead.
+    RowCredit(ChannelId, RowCredit),
     /// The consumer has stopped reading the channel.
     Close(ChannelId),
     /// The channel's next rows.
@@ -88,6 +90,7 @@ const END: u8 = 5;
 const FAILED: u8 = 6;
 const PING: u8 = 7;
 const FETCH: u8 = 8;
+const ROW_CREDIT: u8 = 9;
 const SIGNAL: u8 = 16;
 
 /// Encodes a header: the kind, three zero bytes, then the channel id and the body length as little-endian
@@ -118,6 +121,9 @@ impl Frame {
                 (FETCH, *channel, postcard::to_stdvec(request).expect("a request is plain data"))
             }
             Frame::Credit(channel, bytes) => (CREDIT, *channel, bytes.to_le_bytes().to_vec()),
+            Frame::RowCredit(channel, credit) => {
+                (ROW_CREDIT, *channel, postcard::to_stdvec(credit).expect("a credit is plain data"))
+            }
             Frame::Close(channel) => (CLOSE, *channel, Vec::new()),
             Frame::Block(channel, bytes) => (BLOCK, *channel, bytes.to_vec()),
             Frame::Signal(channel, signal) => {
@@ -170,7 +176,7 @@ pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Resul
 
 fn check(kind: u8, role: Role, body_bytes: usize) -> io::Result<()> {
     let (receiver, limit) = match kind {
-        OPEN | FETCH => (Some(Role::Producer), CONTROL_BYTES_MAX),
+        OPEN | FETCH | ROW_CREDIT => (Some(Role::Producer), CONTROL_BYTES_MAX),
         CREDIT => (Some(Role::Producer), 4),
         CLOSE => (Some(Role::Producer), 0),
         BLOCK => (Some(Role::Consumer), BLOCK_BYTES_MAX),
@@ -199,6 +205,7 @@ fn decode(kind: u8, channel: ChannelId, body: Buffer) -> io::Result<Frame> {
             let bytes = body.as_slice().try_into().map_err(|_| invalid("a credit is not four bytes"))?;
             Frame::Credit(channel, u32::from_le_bytes(bytes))
         }
+        ROW_CREDIT => Frame::RowCredit(channel, deserialize(&body, "a row credit")?),
         CLOSE => Frame::Close(channel),
         BLOCK => Frame::Block(channel, body),
         SIGNAL => Frame::Signal(channel, deserialize(&body, "a signal")?),

@@ -5,7 +5,8 @@
 
 use std::{
     collections::{HashSet, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Instant,
 };
 
 use arrow::{
@@ -32,6 +33,7 @@ use thalweg_plan::exec::{Channel, OpenExchange};
 use super::{
     Exchange,
     block::BlockDecoder,
+    credit::{RowCredit, RowWindow},
     data_client::{Received, RemoteChannel},
     declining::ProducerStream,
     event::Event,
@@ -78,7 +80,7 @@ impl OpenExchange for InputGates {
                 let rows = |events: BoxStream<'static, _>| {
                     ProducerStream::new(events.try_filter_map(only_rows).boxed())
                 };
-                let streams: Vec<_> = self.producers(gate, producers, &schema).map(rows).collect();
+                let streams: Vec<_> = self.producers(gate, producers, &schema, None).map(rows).collect();
                 stream::iter(streams).flatten_unordered(None).boxed()
             }
             ExchangeKind::Blocking => {
@@ -117,14 +119,20 @@ impl InputGates {
         Self { gates: self.gates.clone(), exchange, counters, opened }
     }
 
-    /// Returns one stream of events per producer of the pipelined `edge`.
-    pub fn events(&self, edge: EdgeId, schema: &SchemaRef) -> Result<Vec<BoxStream<'static, Result<Event>>>> {
+    /// Returns one stream of events per producer of the pipelined `edge`. With `first_rows`, the rows in flight
+    /// start at batches of that size, and then follow the throughput.
+    pub fn events(
+        &self,
+        edge: EdgeId,
+        schema: &SchemaRef,
+        first_rows: Option<usize>,
+    ) -> Result<Vec<BoxStream<'static, Result<Event>>>> {
         let gate = self.gate(edge)?;
         if gate.kind != ExchangeKind::Pipelined {
             return internal_err!("edge {edge} is blocking, and has no events");
         }
         self.opened.lock().extend(gate.producers.iter().map(|producer| producer.id));
-        Ok(self.producers(gate, &gate.producers, schema).collect())
+        Ok(self.producers(gate, &gate.producers, schema, first_rows).collect())
     }
 
     /// Tells the pipelined producers that a finished task has never opened that it wants no rows. A join with
@@ -134,7 +142,7 @@ impl InputGates {
         for gate in self.gates.iter().filter(|gate| gate.kind == ExchangeKind::Pipelined) {
             let mut unread = gate.producers.to_vec();
             unread.retain(|producer| !self.opened.lock().contains(&producer.id));
-            self.producers(gate, &unread, &no_columns).map(ProducerStream::new).for_each(drop);
+            self.producers(gate, &unread, &no_columns, None).map(ProducerStream::new).for_each(drop);
         }
     }
 
@@ -148,12 +156,13 @@ impl InputGates {
         gate: &'a InputGate,
         producers: &'a [ResultPartitionLocation],
         schema: &'a SchemaRef,
+        first_rows: Option<usize>,
     ) -> impl Iterator<Item = BoxStream<'static, Result<Event>>> + 'a {
         let subpartition = gate.subpartitions.first().map_or(0, |range| range.start);
         let window_bytes = window_bytes(gate);
         producers.iter().map(move |location| {
             let request = OpenRequest { partition: location.id, subpartition, window_bytes };
-            self.read(location.clone(), request, schema).boxed()
+            self.read(location.clone(), request, schema, first_rows.map(RowWindow::new)).boxed()
         })
     }
 
@@ -163,6 +172,7 @@ impl InputGates {
         location: ResultPartitionLocation,
         request: OpenRequest,
         schema: &SchemaRef,
+        window: Option<RowWindow>,
     ) -> impl Stream<Item = Result<Event>> + use<> {
         let counters = Arc::clone(&self.counters);
         let source = Source::Unopened {
@@ -172,10 +182,17 @@ impl InputGates {
             schema: Arc::clone(schema),
         };
         let schema = Arc::clone(schema);
-        stream::try_unfold(source, move |source| {
+        stream::try_unfold((source, window), move |(source, mut window)| {
             let (counters, schema) = (Arc::clone(&counters), Arc::clone(&schema));
             async move {
+                let credit = match &mut window {
+                    Some(window) => window.asked(counters.batch_ms.load(Relaxed), Instant::now()),
+                    None => matches!(source, Source::Unopened { .. }).then_some(RowCredit::UNLIMITED),
+                };
                 let mut source = source.opened().await.map_err(external)?;
+                if let Some(credit) = credit {
+                    source.grant(credit);
+                }
                 let next = source.next(request.partition).await.map_err(external)?;
                 let Some((event, bytes)) = next else { return Ok(None) };
                 counters.bytes_in.add(bytes as u64);
@@ -186,7 +203,11 @@ impl InputGates {
                     }
                     event => event,
                 };
-                Ok(Some((event, source)))
+                if let Some(window) = &mut window {
+                    let rows = if let Event::Rows(batch) = &event { batch.num_rows() } else { 0 };
+                    window.taken(rows, Instant::now());
+                }
+                Ok(Some((event, (source, window))))
             }
         })
     }
@@ -220,6 +241,16 @@ impl Source {
         }
         let channel = exchange.client.open(&location, request).await?;
         Ok(Source::Remote { channel, decoder: BlockDecoder::new(schema), decoded: VecDeque::new() })
+    }
+
+    fn grant(&self, credit: RowCredit) {
+        match self {
+            Source::Unopened { .. } => {}
+            Source::Local(queue) => {
+                queue.credits().send_replace(Some(credit));
+            }
+            Source::Remote { channel, .. } => channel.grant(credit),
+        }
     }
 
     /// Returns the next event with its size in bytes, or `None` at the end.

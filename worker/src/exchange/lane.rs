@@ -18,12 +18,14 @@ pub struct Lane {
     /// Empty while no rows wait.
     columns: Vec<ColumnGatherer>,
     rows: usize,
+    /// The size of the last batch. A stream with few rows should not allocate full batches.
+    last_rows: usize,
 }
 
 impl Lane {
     /// Creates a lane whose full batches have `capacity` rows.
     pub fn new(schema: SchemaRef, capacity: usize) -> Self {
-        Self { schema, capacity, columns: Vec::new(), rows: 0 }
+        Self { schema, capacity, columns: Vec::new(), rows: 0, last_rows: capacity }
     }
 
     /// Returns the number of rows that wait.
@@ -50,7 +52,7 @@ impl Lane {
             ready.extend(self.flush()?);
         }
         if self.columns.is_empty() {
-            let room = self.capacity.max(rows.len());
+            let room = self.capacity.min(4 * self.last_rows.max(rows.len())).max(rows.len());
             self.columns = self
                 .schema
                 .fields()
@@ -74,6 +76,7 @@ impl Lane {
         if self.rows == 0 {
             return Ok(None);
         }
+        self.last_rows = self.rows;
         let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut self.rows)));
         let columns = self.columns.drain(..).map(ColumnGatherer::finish).collect::<Result<_, _>>()?;
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options).map(Some)

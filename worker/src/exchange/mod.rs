@@ -2,8 +2,8 @@
 //!
 //! A producer divides its rows into subpartitions, one per consumer ([`partitioner`], [`result_partition`]).
 //!
-//! - On a pipelined edge, a subpartition is a queue. Its capacity ([`budget`]) follows the consumer's
-//!   throughput ([`throughput`]).
+//! - On a pipelined edge, a subpartition is a queue. Its bytes are bounded ([`budget`]), and a stream's rows in
+//!   flight follow the consumer's throughput ([`credit`]).
 //! - On a blocking edge, a subpartition is part of a [`shuffle_file`].
 //!
 //! The [`partition_store`] holds both kinds. A consumer's [`input_gate`] reads them directly from the local
@@ -11,12 +11,11 @@
 
 pub mod event;
 pub mod fetch_failed;
+pub mod credit;
 pub mod frame;
 pub mod block_check;
 pub mod block;
 mod packed;
-pub mod throughput;
-pub mod credit;
 pub mod budget;
 pub mod subpartition_queue;
 pub mod shuffle_file;

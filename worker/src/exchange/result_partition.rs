@@ -25,6 +25,7 @@ use thalweg_graph::{
 
 use super::{
     Exchange,
+    credit::RowCredit,
     event::Signal,
     lane::Lane,
     partitioner::{PartitionedBatch, Partitioner},
@@ -36,7 +37,7 @@ use crate::{counters::TaskCounters, own_bytes::batch_bytes};
 
 /// The smallest target batch size, even if the buffers then exceed `BUFFERED_BYTES_MAX`.
 const BATCH_ROWS_MIN: usize = 256;
-/// The smallest slice into which a batch is split for a slow consumer.
+/// The smallest slice into which a batch is split that exceeds its queue.
 const PIECE_ROWS_MIN: usize = 1024;
 /// The bytes that one writer may buffer for coalescing, across all lanes.
 const BUFFERED_BYTES_MAX: usize = 16 << 20;
@@ -134,6 +135,7 @@ impl ResultPartition {
             lanes: Lanes::Unsized(lanes),
             batch_rows: context.session_config().batch_size().max(BATCH_ROWS_MIN),
             buffered: self.exchange.memory.new_empty(),
+            first_credit: None,
         })
     }
 
@@ -183,12 +185,8 @@ impl ResultPartition {
                 let written = writer.lock().write(lane, &batch, bytes).map_err(external)?;
                 self.counters.bytes_out.add(written);
             }
-            Target::Queues(queues) => {
-                let receivers = match self.descriptor.partitioning.is_broadcast() {
-                    true => queues.as_slice(),
-                    false => &queues[lane..=lane],
-                };
-                for queue in receivers {
+            Target::Queues(_) => {
+                for queue in self.queues_of(lane) {
                     for (piece, bytes) in pieces(&batch, bytes, queue.limit_bytes()) {
                         queue.push(piece, bytes, &self.counters.backpressured).await;
                     }
@@ -199,10 +197,23 @@ impl ResultPartition {
         Ok(())
     }
 
+    fn queues(&self) -> &[QueueWriter] {
+        match &self.target {
+            Target::Queues(queues) => queues.as_slice(),
+            Target::File(_) => &[],
+        }
+    }
+
+    fn queues_of(&self, lane: usize) -> &[QueueWriter] {
+        match self.descriptor.partitioning.is_broadcast() {
+            true => self.queues(),
+            false => self.queues().get(lane..=lane).unwrap_or_default(),
+        }
+    }
+
     /// Broadcasts a watermark, idle marker or barrier to all consumers. Shuffle files carry none of these.
     async fn signal(&self, signal: Signal) {
-        let Target::Queues(queues) = &self.target else { return };
-        for queue in queues {
+        for queue in self.queues() {
             queue.signal(signal.clone(), &self.counters.backpressured).await;
         }
     }
@@ -217,8 +228,8 @@ impl ResultPartition {
     }
 }
 
-/// Splits a batch into slices of about `limit_bytes`, each with its size, so that a barrier reaches a slow
-/// consumer sooner. Slices have a minimum row count, because tiny batches could slow the consumer further.
+/// Splits a batch into slices of about `limit_bytes`, each with its size, so that they fit into a queue.
+/// Slices have a minimum row count, because tiny batches would slow the consumer down.
 fn pieces(
     batch: &RecordBatch,
     bytes: usize,
@@ -256,6 +267,8 @@ pub struct PartitionWriter {
     batch_rows: usize,
     /// Accounts for the rows buffered in the lanes.
     buffered: MemoryReservation,
+    /// Set if the rows in flight are bounded.
+    first_credit: Option<RowCredit>,
 }
 
 enum Lanes {
@@ -268,6 +281,22 @@ enum Lanes {
 }
 
 impl PartitionWriter {
+    /// Bounds the rows in flight to each consumer by its credit, and until that comes by `first_rows`.
+    pub fn limit_rows(&mut self, first_rows: usize) {
+        self.first_credit = Some(RowCredit::first(first_rows as u64));
+    }
+
+    /// Returns the longest time that a consumer needs for a batch because of fixed costs.
+    pub fn batch_ms(&self) -> u32 {
+        self.partition
+            .queues()
+            .iter()
+            .filter_map(QueueWriter::credit)
+            .map(|credit| credit.batch_ms)
+            .max()
+            .unwrap_or(0)
+    }
+
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
     /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
@@ -286,9 +315,23 @@ impl PartitionWriter {
             for full in lanes[lane].push(&batch, rows)? {
                 self.partition.send(lane, full).await?;
             }
+            let Some(first) = self.first_credit else { continue };
+            let rows = lanes[lane].rows() as u64;
+            let fills_half = |queue: &QueueWriter| 2 * rows >= queue.credit().unwrap_or(first).window_rows;
+            if self.partition.queues_of(lane).iter().any(fills_half)
+                && let Some(batch) = lanes[lane].flush()?
+            {
+                self.partition.send(lane, batch).await?;
+            }
         }
         let rows: usize = lanes.iter().map(Lane::rows).sum();
         self.buffered.resize(rows * row_bytes);
+        // The wait comes after the rows are sent, so that no further batch is read that a barrier would follow.
+        if let Some(first) = self.first_credit {
+            for queue in self.partition.queues() {
+                queue.wait_for_room(first, &self.partition.counters.backpressured).await;
+            }
+        }
         Ok(self.partition.demand())
     }
 
@@ -358,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_for_a_slow_consumer_is_split() {
+    fn a_batch_that_exceeds_its_queue_is_split() {
         let column = Arc::new(Int64Array::from_iter_values(0..10_000)) as ArrayRef;
         let batch = RecordBatch::try_from_iter([("n", column)]).unwrap();
         let bytes = batch_bytes(&batch);

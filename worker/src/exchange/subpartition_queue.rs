@@ -1,26 +1,27 @@
-//! The queue between one producer and one consumer on a pipelined edge. It is bounded in bytes, and the bound
-//! shrinks for a slow consumer.
+//! The queue between one producer and one consumer on a pipelined edge. It is bounded in bytes, and carries
+//! the consumer's row credit back to the producer.
 //!
 //! The underlying channel is unbounded. Instead, each item holds a share of the queue's `ByteBudget` and of
 //! the worker's memory pool, and releases both wherever it is dropped.
 
-use std::{sync::Arc, time::Instant};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryReservation;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::{
     budget::{BudgetShare, ByteBudget, Closed},
+    credit::RowCredit,
     event::Signal,
-    throughput::ThroughputEstimator,
 };
 use crate::counters::Stopwatch;
 
 /// The queue space charged for a signal (a watermark, idle marker or barrier).
 const SIGNAL_BYTES: usize = 64;
-/// The capacity never shrinks below this, however slow the consumer is.
-const CAPACITY_BYTES_MIN: usize = 4 << 10;
 
 /// A queued batch with its size and its reservation.
 pub struct QueuedBatch {
@@ -60,14 +61,15 @@ pub struct QueueWriter {
     items: mpsc::UnboundedSender<Item>,
     budget: Arc<ByteBudget>,
     memory: MemoryReservation,
+    sent_rows: AtomicU64,
+    credit: watch::Receiver<Option<RowCredit>>,
 }
 
 /// The consumer's end of a queue.
 pub struct QueueReader {
     items: mpsc::UnboundedReceiver<Item>,
     budget: Arc<ByteBudget>,
-    capacity_bytes: usize,
-    throughput: ThroughputEstimator,
+    credit: watch::Sender<Option<RowCredit>>,
 }
 
 /// Creates a queue that holds up to `capacity_bytes`, or a single larger batch. Queued bytes are charged to
@@ -75,17 +77,22 @@ pub struct QueueReader {
 pub fn queue(capacity_bytes: usize, memory: &MemoryReservation) -> (QueueWriter, QueueReader) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let budget = ByteBudget::new(capacity_bytes);
-    let writer = QueueWriter { items: sender, budget: Arc::clone(&budget), memory: memory.new_empty() };
-    (
-        writer,
-        QueueReader { items: receiver, budget, capacity_bytes, throughput: ThroughputEstimator::default() },
-    )
+    let (granting, credit) = watch::channel(None);
+    let writer = QueueWriter {
+        items: sender,
+        budget: Arc::clone(&budget),
+        memory: memory.new_empty(),
+        sent_rows: AtomicU64::new(0),
+        credit,
+    };
+    (writer, QueueReader { items: receiver, budget, credit: granting })
 }
 
 impl QueueWriter {
     /// Enqueues a batch of size `bytes`, waiting for space if necessary. The waiting time is added to
     /// `backpressure`.
     pub async fn push(&self, batch: RecordBatch, bytes: usize, backpressure: &Stopwatch) -> Demand {
+        self.sent_rows.fetch_add(batch.num_rows() as u64, Relaxed);
         self.put(bytes, backpressure, |held| Item::Batch(QueuedBatch { batch, bytes, held })).await
     }
 
@@ -119,7 +126,22 @@ impl QueueWriter {
         }
     }
 
-    /// Returns the queue's current capacity.
+    /// Returns the consumer's latest credit, if it has granted one.
+    pub fn credit(&self) -> Option<RowCredit> {
+        *self.credit.borrow()
+    }
+
+    /// Waits until the consumer has room for more rows, or is gone. `first` applies until it grants a credit.
+    pub async fn wait_for_room(&self, first: RowCredit, backpressure: &Stopwatch) {
+        let sent_rows = self.sent_rows.load(Relaxed);
+        let has_room = move |credit: &Option<RowCredit>| credit.unwrap_or(first).has_room(sent_rows);
+        if !has_room(&self.credit()) {
+            let _waiting = backpressure.start();
+            let _ = self.credit.clone().wait_for(has_room).await;
+        }
+    }
+
+    /// Returns the queue's capacity.
     pub fn limit_bytes(&self) -> usize {
         self.budget.limit()
     }
@@ -142,16 +164,14 @@ impl QueueWriter {
 }
 
 impl QueueReader {
-    /// Returns the next item, or `None` if the writer was dropped. Also adapts the capacity to the consumer's
-    /// throughput.
+    /// Returns the next item, or `None` if the writer was dropped.
     pub async fn next(&mut self) -> Option<Item> {
-        self.throughput.asked(Instant::now());
-        let item = self.items.recv().await?;
-        let bytes = if let Item::Batch(queued) = &item { queued.bytes } else { 0 };
-        self.throughput.handed_out(bytes, Instant::now());
-        let min_bytes = CAPACITY_BYTES_MIN.min(self.capacity_bytes);
-        self.budget.set_limit(self.throughput.limit(min_bytes..=self.capacity_bytes));
-        Some(item)
+        self.items.recv().await
+    }
+
+    /// Returns where the consumer's credits go. The producer stops waiting for them once all clones are dropped.
+    pub fn credits(&self) -> &watch::Sender<Option<RowCredit>> {
+        &self.credit
     }
 }
 
@@ -163,8 +183,6 @@ impl Drop for QueueReader {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use arrow::array::{ArrayRef, Int64Array};
     use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
     use futures::poll;
@@ -198,25 +216,6 @@ mod tests {
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
         assert_eq!(pool.reserved(), 0);
         assert!(matches!(reader.next().await, Some(Item::End)));
-    }
-
-    #[tokio::test]
-    async fn the_capacity_shrinks_for_a_slow_consumer() {
-        let (_pool, reservation) = pool();
-        let backpressure = Stopwatch::default();
-        let (writer, mut reader) = queue(1 << 20, &reservation);
-        writer.push(batch(), 100, &backpressure).await;
-        assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        // Pretend that the consumer spent a second on 100 bytes.
-        let second_ago = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
-        reader.throughput.handed_out(100, second_ago);
-        writer.push(batch(), 100, &backpressure).await;
-        assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        writer.push(batch(), CAPACITY_BYTES_MIN, &backpressure).await;
-        let mut next = Box::pin(writer.push(batch(), 100, &backpressure));
-        assert!(poll!(next.as_mut()).is_pending());
-        assert!(matches!(reader.next().await, Some(Item::Batch(_))));
-        assert_eq!(next.await, Demand::Wanted);
     }
 
     #[tokio::test]

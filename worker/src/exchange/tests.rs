@@ -1,6 +1,6 @@
-//! Tests a blocking exchange with thousands of subpartitions, within a worker and between two.
+//! Tests a blocking exchange with thousands of subpartitions and a stream's row credit, within a worker and between two.
 
-use std::{fs, ops::Range, sync::Arc};
+use std::{fs, ops::Range, pin::pin, sync::Arc};
 
 use arrow::{
     array::{ArrayRef, AsArray as _, Int64Array, RecordBatch},
@@ -14,7 +14,7 @@ use datafusion::{
     },
     physical_expr::expressions::col,
 };
-use futures::TryStreamExt as _;
+use futures::{TryStreamExt as _, poll};
 use tempfile::TempDir;
 use thalweg_graph::{
     Attempt, EdgeId, JobId, SubtaskId, VertexId, WorkerId,
@@ -136,6 +136,44 @@ fn sorted_rows(batches: &[RecordBatch]) -> Vec<i64> {
     let mut rows: Vec<_> = rows.copied().collect();
     rows.sort_unstable();
     rows
+}
+
+#[tokio::test]
+async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer_is_gone() {
+    for consumer in 0..2_usize {
+        let mut shuffle = Shuffle::start().await;
+        let subtask = SubtaskId { vertex: VertexId(0), index: 0 };
+        let id = ResultPartitionId { producer: Attempt { job: JOB, subtask, number: 0 }, edge: EDGE };
+        let (schema, kind) = (batch(0..0, None).schema(), ExchangeKind::Pipelined);
+        let output =
+            ResultPartitionDescriptor { id, partitioning: Partitioning::Single, kind, subpartitions: 1 };
+        let output = Arc::new(
+            ResultPartition::create(&output, &schema, &shuffle.workers[0], &Arc::default()).unwrap(),
+        );
+        let mut writer = output.writer(&TaskContext::default()).unwrap();
+        writer.limit_rows(1);
+        let (worker, data_address) = (shuffle.workers[0].worker.clone(), shuffle.address.clone());
+        shuffle.producers.push(ResultPartitionLocation { id, worker, data_address });
+        let gates = InputGates {
+            gates: vec![InputGate { kind, ..shuffle.gate(SubpartitionRange::single(0)) }],
+            exchange: Arc::clone(&shuffle.workers[consumer]),
+            counters: Arc::default(),
+            opened: Arc::default(),
+        };
+        let mut events = gates.events(EDGE, &schema, Some(1)).unwrap().remove(0);
+
+        let mut first = Box::pin(writer.write(batch(0..3, None)));
+        assert!(poll!(first.as_mut()).is_pending());
+        assert!(events.try_next().await.unwrap().is_some());
+        assert!(poll!(first.as_mut()).is_pending());
+        assert!(poll!(events.try_next()).is_pending());
+        first.await.unwrap();
+
+        let mut second = pin!(writer.write(batch(3..9, None)));
+        assert!(poll!(second.as_mut()).is_pending());
+        drop(events);
+        second.await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -16,10 +16,7 @@ use datafusion::{
     execution::TaskContext,
     physical_plan::{ExecutionPlan, ExecutionPlanProperties as _, coop::CooperativeExec},
 };
-use futures::{
-    StreamExt as _, TryStreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_connector_core::{
     ConnectorRegistry, checkpoint_storage,
     guarantees::{LossPolicy, Resume},
@@ -50,8 +47,8 @@ use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
-        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput,
-        Timing, check_ranges,
+        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, Producers, SourceInput, TableWatermark,
+        TaskInput, Timing, check_ranges, start_together,
     },
     lookups,
     streaming::StreamingTask,
@@ -78,8 +75,6 @@ use crate::{
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
-/// Each producer's event stream, with the input side that it feeds.
-type Producers = Vec<(Side, BoxStream<'static, Result<Event, DataFusionError>>)>;
 
 /// Everything needed to build a [`StreamingTask`].
 pub struct StreamingParts<'a> {
@@ -175,20 +170,20 @@ impl StreamingParts<'_> {
                 let alignment = watermarks
                     .and_then(|options| options.alignment.clone())
                     .map(|spec| Alignment::new(spec, attempt, self.leader, self.allowed));
-                TaskInput::Source(source.aligned(alignment).with_table_watermark(table_watermark))
+                TaskInput::Source(Box::new(source.aligned(alignment).with_table_watermark(table_watermark)))
             }
             ChainInput::Edges { edges, columns } => {
                 let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
-                TaskInput::Edges(EdgeInput::new(producers))
+                TaskInput::Edges(Box::new(EdgeInput::new(producers)))
             }
             ChainInput::TwoInput { left, right, kind, .. } => {
-                let mut producers = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
+                let left = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
                 let right = opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?;
-                producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
-                TaskInput::Edges(EdgeInput::new(producers))
+                TaskInput::Edges(Box::new(EdgeInput::new(opener.both_sides(kind, left, right))))
             }
         };
         Ok(StreamingTask {
+            first_rows: first_rows(self.descriptor, &context),
             input,
             chain,
             response_ready: lookups.response_ready,
@@ -302,6 +297,15 @@ fn always_idle(producers: Producers) -> Producers {
         .collect()
 }
 
+fn takes_checkpoints(descriptor: &TaskDescriptor) -> bool {
+    option(descriptor, &options::CHECKPOINT_INTERVAL).is_ok_and(|interval| !interval.is_zero())
+}
+
+/// Returns the size of the first batches. No task knows yet how slow a row is, so a job with checkpoints tries one.
+fn first_rows(descriptor: &TaskDescriptor, context: &TaskContext) -> usize {
+    if takes_checkpoints(descriptor) { 1 } else { context.session_config().batch_size() }
+}
+
 fn subtask(descriptor: &TaskDescriptor) -> Subtask {
     Subtask { index: descriptor.attempt.subtask.index, parallelism: descriptor.parallelism }
 }
@@ -344,6 +348,16 @@ struct InputOpener<'a> {
 }
 
 impl InputOpener<'_> {
+    fn both_sides(&self, kind: &TwoInputKind, mut producers: Producers, right: Producers) -> Producers {
+        producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
+        match kind {
+            TwoInputKind::Join(_) | TwoInputKind::IntervalJoin(_) if takes_checkpoints(self.descriptor) => {
+                start_together(producers)
+            }
+            _ => producers,
+        }
+    }
+
     async fn source(
         self,
         uid: &str,
@@ -369,8 +383,10 @@ impl InputOpener<'_> {
         let timing = Timing {
             idle_timeout: (!idle.is_zero()).then_some(idle),
             rows_per_second: (rate > 0).then_some(rate),
+            first_rows: first_rows(self.descriptor, &self.context),
+            full_rows: self.context.session_config().batch_size(),
         };
-        let batch_rows = timing.batch_rows(self.context.session_config().batch_size());
+        let batch_rows = timing.batch_rows();
         if let Some(mut reader) = self.connector_reader(&plan, batch_rows, restored).await? {
             let interval: Duration = option(self.descriptor, &options::CHECKPOINT_INTERVAL)?;
             reader.start((!interval.is_zero()).then_some(interval))?;
@@ -470,9 +486,11 @@ impl InputOpener<'_> {
     ) -> Result<Producers, TaskError> {
         let schema: SchemaRef =
             codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
+        let first_rows = Some(first_rows(self.descriptor, &self.context));
         let mut producers = Vec::new();
         for edge in edges {
-            producers.extend(gates.events(*edge, &schema)?.into_iter().map(|events| (side, events)));
+            producers
+                .extend(gates.events(*edge, &schema, first_rows)?.into_iter().map(|events| (side, events)));
         }
         Ok(producers)
     }

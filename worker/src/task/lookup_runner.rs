@@ -64,7 +64,10 @@ impl LookupRunner {
 
     async fn look_up(&self, request: LookupRequest) -> LookupResponse {
         let LookupRequest { number, keys, delay, deadline } = request;
-        sleep(delay).await;
+        // Even a sleep of zero waits for the next tick of the timer.
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
         let start = Instant::now();
         let rows = timeout_at(deadline, self.fetch_with_retries(&keys)).await.unwrap_or_else(|_| {
             let waited = start.elapsed().as_secs();

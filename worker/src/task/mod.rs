@@ -14,6 +14,7 @@ pub mod profiler;
 pub mod result_output;
 pub mod explained;
 pub mod stream_output;
+mod batch_cost;
 pub mod input;
 pub mod checkpointing;
 pub mod lookup_runner;

@@ -89,6 +89,16 @@ impl StreamOutput {
         Ok(Self { edges, late, last, counters })
     }
 
+    /// Bounds the rows in flight on each edge by the consumers' credits, and until those come by `first_rows`.
+    pub fn limit_rows(&mut self, first_rows: usize) {
+        self.edges.iter_mut().chain(&mut self.late).for_each(|edge| edge.limit_rows(first_rows));
+    }
+
+    /// Returns the longest time that a consumer needs for a batch because of fixed costs.
+    pub fn batch_ms(&self) -> u32 {
+        self.edges.iter().chain(&self.late).map(PartitionWriter::batch_ms).max().unwrap_or(0)
+    }
+
     /// Writes a batch to every destination. Returns `Demand::Over` if no destination wants more.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand, TaskError> {
         let mut demand = if self.edges.is_empty() { Demand::Wanted } else { Demand::Over };

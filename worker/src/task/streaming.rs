@@ -22,6 +22,7 @@ use tokio::{
 };
 
 use super::{
+    batch_cost::BatchCost,
     checkpointing::{Checkpointing, SyncPart},
     ended::TaskError,
     explained::explained,
@@ -42,6 +43,8 @@ use crate::{
 pub struct StreamingTask {
     pub input: TaskInput,
     pub chain: Chain,
+    /// The rows that may be in flight to a consumer that has not granted credit yet.
+    pub first_rows: usize,
     /// Notified when results of asynchronous lookups may be ready.
     pub response_ready: Arc<Notify>,
     /// Notified when another job needs memory that this job has borrowed.
@@ -91,13 +94,19 @@ impl StreamingTask {
         counters: &TaskCounters,
     ) -> Result<(), TaskError> {
         let mut out = Vec::new();
+        output.limit_rows(self.first_rows);
         // Operators that had finished in the checkpoint stay finished, even if the source has more data.
         if !self.over.is_empty() {
             return self.finish(&mut out, output, counters).await;
         }
         let mut buffered_since = None;
         let mut was_idle = false;
+        let mut has_woken = false;
+        let mut cost = BatchCost::new(self.input.producers());
         loop {
+            if !self.chain.is_full() {
+                cost.asked(output, counters);
+            }
             // Yield regularly, even if the source is always ready.
             tokio::task::consume_budget().await;
             // An operator needs no more input, such as a `LIMIT` that has been reached.
@@ -106,22 +115,16 @@ impl StreamingTask {
             }
             buffered_since = output.holds_back().then(|| buffered_since.unwrap_or_else(time::Instant::now));
             let flush_at = buffered_since.map(|since| since + buffer_timeout);
-            let wake_at = self.chain.wake_at_ms().map(instant_of);
+            let wake_at_ms = self.chain.wake_at_ms();
+            // Timers take turns with the input, so that neither can starve the other.
+            let is_overdue = !std::mem::take(&mut has_woken) && wake_at_ms.is_some_and(|ms| ms < now_ms());
+            if flush_at.is_some_and(|at| at <= time::Instant::now()) {
+                output.flush().await?;
+                buffered_since = None;
+                continue;
+            }
             let arrival = tokio::select! {
                 biased;
-                () = until(flush_at) => {
-                    output.flush().await?;
-                    buffered_since = None;
-                    continue;
-                }
-                () = until(wake_at) => {
-                    let woken = self.chain.wake(now_ms(), &mut out);
-                    self.explain(woken).await?;
-                    if self.emit(&mut out, output, counters).await? == Flow::Stop {
-                        return self.close().await;
-                    }
-                    continue;
-                }
                 state = self.checkpointing.completed() => {
                     self.completed(&state).await?;
                     continue;
@@ -141,7 +144,16 @@ impl StreamingTask {
                 arrival = async {
                     wait_for_memory(self.context.memory_pool()).await;
                     self.input.next().await
-                }, if !self.chain.is_full() => arrival?,
+                }, if !is_overdue && !self.chain.is_full() => arrival?,
+                // These come last, because setting a timer can cost a system call and wake another thread.
+                () = async { if !is_overdue { until(wake_at_ms.map(instant_of)).await } } => {
+                    has_woken = true;
+                    if self.fire_timers(&mut out, output, counters).await? == Flow::Stop {
+                        return self.close().await;
+                    }
+                    continue;
+                }
+                () = until(flush_at) => continue,
             };
             let Some(arrival) = arrival else { return self.finish(&mut out, output, counters).await };
             let processed = match arrival {
@@ -164,10 +176,7 @@ impl StreamingTask {
                         arrival,
                         InputElement::Time(TimeChange::Idle) | InputElement::Split(SplitChange::Idle(_))
                     );
-                    if let InputElement::Time(TimeChange::Advanced(watermark)) = &arrival {
-                        counters.event_time.note_input(*watermark);
-                    }
-                    self.process(arrival, &mut out)
+                    self.process(arrival, &mut out, &mut cost, counters)
                 }
             };
             self.explain(processed).await?;
@@ -189,13 +198,23 @@ impl StreamingTask {
     }
 
     /// Feeds one input element to the chain.
-    fn process(&mut self, arrival: InputElement, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
+    fn process(
+        &mut self,
+        arrival: InputElement,
+        out: &mut Vec<Element>,
+        cost: &mut BatchCost,
+        counters: &TaskCounters,
+    ) -> Result<(), DataFusionError> {
         match arrival {
             InputElement::Rows(side, batch) => {
                 self.at_end = false;
+                cost.taken(batch.num_rows(), counters);
                 self.chain.rows(side, batch, out)
             }
-            InputElement::Time(TimeChange::Advanced(watermark)) => self.advance(watermark, out),
+            InputElement::Time(TimeChange::Advanced(watermark)) => {
+                counters.event_time.note_input(watermark);
+                self.advance(watermark, out)
+            }
             InputElement::Time(TimeChange::Idle) => self.chain.idle(out),
             InputElement::Split(split) => self.chain.split(split, out),
             InputElement::Barrier { .. } | InputElement::Announcement(_) => Ok(()),
@@ -240,6 +259,17 @@ impl StreamingTask {
             self.emit_lookup_results(out, output, counters).await?;
         }
         Ok(())
+    }
+
+    async fn fire_timers(
+        &mut self,
+        out: &mut Vec<Element>,
+        output: &mut StreamOutput,
+        counters: &TaskCounters,
+    ) -> Result<Flow, TaskError> {
+        let woken = self.chain.wake(now_ms(), out);
+        self.explain(woken).await?;
+        self.emit(out, output, counters).await
     }
 
     async fn emit_lookup_results(

@@ -198,6 +198,10 @@ impl SourceReader for FlumeReader {
         }
     }
 
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.batch_rows = rows;
+    }
+
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         // This checkpoint will acknowledge neither a batch whose agent is gone nor one that is half emitted.
         let abandoned =

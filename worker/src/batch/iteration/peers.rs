@@ -77,7 +77,7 @@ impl Peers {
         let gates = task.gates.with_counters(Arc::default());
         Ok(Self::Feedback(Feedback {
             output: Some(ResultPartition::create(output, &schema, &gates.exchange, &gates.counters)?),
-            inputs: gates.events(edge, &schema)?,
+            inputs: gates.events(edge, &schema, None)?,
             unfinished: Arc::clone(&task.feedback),
             own_index: descriptor.attempt.subtask.index as usize,
             schema,

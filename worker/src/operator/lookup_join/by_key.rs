@@ -29,6 +29,7 @@ use super::{
     cache::{Found, KeyCache},
     channels::{LookupChannels, LookupRequest, LookupResponse},
     plan::LookupPlan,
+    row_limit::RowLimit,
     waiting::{PendingBatch, Stage},
 };
 use crate::{
@@ -85,6 +86,7 @@ pub struct LookupJoinByKey {
     /// The number of batches in `queue`.
     batches: u32,
     bytes: usize,
+    row_limit: RowLimit,
     /// The number of requests that have no response yet.
     in_flight: u32,
     last_request_id: u64,
@@ -131,6 +133,7 @@ impl LookupJoinByKey {
             queue: VecDeque::new(),
             batches: 0,
             bytes: 0,
+            row_limit: RowLimit::new(Instant::now()),
             in_flight: 0,
             last_request_id: 0,
             reported_cache_rows: 0,
@@ -153,6 +156,7 @@ impl LookupJoinByKey {
         let waiting = PendingBatch::new(rows, &keys, &self.key_encoder, deadline)?;
         self.batches += 1;
         self.bytes += waiting.bytes;
+        self.row_limit.queued(waiting.rows.num_rows());
         self.queue.push_back(Entry::Rows(Box::new(waiting)));
         Ok(())
     }
@@ -210,6 +214,7 @@ impl LookupJoinByKey {
         };
         waiting.stage = Stage::Complete;
         let (now, retry) = (Instant::now(), self.client.async_lookup.retry);
+        self.row_limit.answered(self.client.async_lookup.timeout.saturating_sub(waiting.deadline - now));
         for lookup in waiting.lookups.iter_mut().filter(|lookup| lookup.found.is_none()) {
             let found: Found = rows_by_key.remove(&lookup.key[..]).unwrap_or_default().into();
             if let Some(cache) = &mut self.cache
@@ -258,6 +263,7 @@ impl LookupJoinByKey {
                     let joined = self.joined(waiting)?;
                     self.batches -= 1;
                     self.bytes -= waiting.bytes;
+                    self.row_limit.emitted(waiting.rows.num_rows(), Instant::now());
                     self.queue.remove(at);
                     if let Some(joined) = joined {
                         next.rows(joined)?;
@@ -332,7 +338,11 @@ impl Operator for LookupJoinByKey {
     }
 
     fn is_full(&self) -> bool {
-        self.batches >= self.client.async_lookup.capacity || self.bytes >= WAITING_BYTES_MAX
+        // Rows that wait for a retry are slow on purpose.
+        let has_enough_rows = self.client.async_lookup.retry.is_none() && self.row_limit.is_reached();
+        has_enough_rows
+            || self.batches >= self.client.async_lookup.capacity
+            || self.bytes >= WAITING_BYTES_MAX
     }
 
     fn is_waiting(&self) -> bool {

@@ -10,6 +10,7 @@ mod operator;
 pub mod channels;
 mod cache;
 mod waiting;
+mod row_limit;
 mod by_key;
 #[cfg(test)]
 mod tests;

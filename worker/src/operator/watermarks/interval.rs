@@ -12,6 +12,7 @@ use thalweg_plan::panes::Panes;
 const LEAD_INTERVALS: u32 = 2;
 /// If event time stops short of the pane's end, the held watermark follows after this many intervals.
 const HOLD_INTERVALS: u32 = 4;
+const GRACE_MAX: Duration = Duration::from_millis(10);
 
 /// The time between a source's watermarks.
 #[derive(Debug, Clone, Copy, Default)]
@@ -25,16 +26,30 @@ pub struct WatermarkInterval {
 impl WatermarkInterval {
     /// Returns how long after the watermark `emitted_ms` the greater `reached_ms` is due.
     pub fn gap(&self, emitted_ms: i64, reached_ms: i64) -> Duration {
-        let Some(panes) = self.panes else { return self.length };
-        let (emitted_ms, pane_ms) = (i128::from(emitted_ms), i128::from(panes.pane_ms()));
-        // A pane is complete when the watermark reaches its last millisecond.
-        let into_pane_ms = (emitted_ms + 1 - i128::from(panes.offset_ms)).rem_euclid(pane_ms);
-        let missing_ms = emitted_ms + pane_ms - into_pane_ms - i128::from(reached_ms);
+        let Some(missing_ms) = self.missing_ms(emitted_ms, reached_ms) else { return self.length };
         let lead_ms = self.length.saturating_mul(LEAD_INTERVALS).as_millis() as i128;
         match (1..=lead_ms).contains(&missing_ms) {
             true => self.length.saturating_mul(HOLD_INTERVALS),
             false => self.length,
         }
+    }
+
+    /// Returns how long a due watermark waits to leave with the next rows, which saves waking the task and its
+    /// consumers for it alone. One that is known to complete a pane does not wait.
+    pub fn grace(&self, emitted_ms: i64, reached_ms: i64) -> Duration {
+        match self.missing_ms(emitted_ms, reached_ms) {
+            Some(..=0) => Duration::ZERO,
+            _ => self.length.min(GRACE_MAX),
+        }
+    }
+
+    /// Returns how far `reached_ms` is from completing the first pane that `emitted_ms` left open.
+    fn missing_ms(&self, emitted_ms: i64, reached_ms: i64) -> Option<i128> {
+        let panes = self.panes?;
+        let (emitted_ms, pane_ms) = (i128::from(emitted_ms), i128::from(panes.pane_ms()));
+        // A pane is complete when the watermark reaches its last millisecond.
+        let into_pane_ms = (emitted_ms + 1 - i128::from(panes.offset_ms)).rem_euclid(pane_ms);
+        Some(emitted_ms + pane_ms - into_pane_ms - i128::from(reached_ms))
     }
 }
 
@@ -47,6 +62,12 @@ mod tests {
     fn interval(interval_ms: u64, offset_ms: i64) -> WatermarkInterval {
         let panes = Panes { shape: WindowShape::Hop { slide_ms: 1_000, size_ms: 5_000 }, offset_ms };
         WatermarkInterval { length: Duration::from_millis(interval_ms), panes: Some(panes) }
+    }
+
+    #[test]
+    fn only_a_watermark_that_completes_no_pane_waits_for_rows() {
+        assert_eq!(interval(200, 0).grace(970, 998), GRACE_MAX);
+        assert_eq!(interval(200, 0).grace(970, 999), Duration::ZERO);
     }
 
     #[test]

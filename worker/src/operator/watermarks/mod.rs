@@ -4,7 +4,7 @@ pub mod interval;
 
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
@@ -172,10 +172,10 @@ impl Watermarks {
     }
 
     /// Returns how long the pending watermark has yet to wait, if there is one.
-    fn until_due(&self) -> Option<Duration> {
-        let reached = self.pending()?;
+    fn until_due(&self, grace: Duration) -> Option<Duration> {
+        let reached = self.pending().filter(|_| !self.counters.is_within_batch.load(Relaxed))?;
         let Some((when, emitted)) = self.last_emitted else { return Some(Duration::ZERO) };
-        Some(self.interval.gap(emitted, reached).saturating_sub(when.elapsed()))
+        Some(self.interval.gap(emitted, reached).saturating_add(grace).saturating_sub(when.elapsed()))
     }
 
     /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
@@ -198,7 +198,7 @@ impl Watermarks {
     }
 
     fn emit_if_due(&mut self, next: &mut Next<'_>) -> Result<()> {
-        if self.until_due() == Some(Duration::ZERO) { self.emit(next) } else { Ok(()) }
+        if self.until_due(Duration::ZERO) == Some(Duration::ZERO) { self.emit(next) } else { Ok(()) }
     }
 
     fn emit(&mut self, next: &mut Next<'_>) -> Result<()> {
@@ -237,7 +237,12 @@ impl Operator for Watermarks {
 
     /// The watermark of the last rows before a pause must not wait for further rows.
     fn wake_at_ms(&self) -> Option<i64> {
-        self.until_due().map(|wait| now_ms().saturating_add(wait.as_millis().try_into().unwrap_or(i64::MAX)))
+        let grace = self
+            .last_emitted
+            .zip(self.reached)
+            .map(|((_, emitted), reached)| self.interval.grace(emitted, reached));
+        let wait = self.until_due(grace.unwrap_or_default())?;
+        Some(now_ms().saturating_add(wait.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
     fn handle_timer(&mut self, _now_ms: i64, next: &mut Next<'_>) -> Result<()> {

@@ -89,6 +89,11 @@ impl EdgeInput {
         }
     }
 
+    /// Returns the number of producers, including finished ones.
+    pub fn producers(&self) -> usize {
+        self.sides.len()
+    }
+
     /// Returns the next element, or `None` once all producers have finished.
     pub async fn next(&mut self) -> Result<Option<InputElement>, TaskError> {
         if let Some(next) = self.next.take() {

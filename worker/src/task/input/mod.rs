@@ -1,6 +1,8 @@
 //! The input of a streaming task: either a source or the edges from upstream tasks.
 
 mod alignment;
+mod batch_size;
+mod joint_start;
 mod edges;
 mod progress;
 mod plan_reader;
@@ -15,6 +17,7 @@ use thalweg_graph::checkpoint::Barrier;
 pub use self::{
     alignment::Alignment,
     edges::EdgeInput,
+    joint_start::{Producers, start_together},
     plan_reader::{PlanReader, PlannedSplit, check_ranges},
     progress::FileCheck,
     source::{SourceInput, Timing},
@@ -47,11 +50,19 @@ pub enum InputElement {
 
 /// The input that feeds an operator chain.
 pub enum TaskInput {
-    Source(SourceInput),
-    Edges(EdgeInput),
+    Source(Box<SourceInput>),
+    Edges(Box<EdgeInput>),
 }
 
 impl TaskInput {
+    /// Returns the number of producers. A source counts as one.
+    pub fn producers(&self) -> usize {
+        match self {
+            TaskInput::Source(_) => 1,
+            TaskInput::Edges(edges) => edges.producers(),
+        }
+    }
+
     /// Returns the next element, or `None` at the end of the input. This method is cancel safe.
     pub async fn next(&mut self) -> Result<Option<InputElement>, TaskError> {
         match self {

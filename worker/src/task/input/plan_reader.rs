@@ -19,6 +19,7 @@ use datafusion::{
 use futures::StreamExt as _;
 use thalweg_connector_core::{
     Error,
+    batch_limit::UNDIVIDED_ROWS_MAX,
     error::Result,
     guarantees::LossPolicy,
     source::{SourceEvent, SourceReader, SplitPosition},
@@ -54,6 +55,8 @@ pub struct PlanReader {
     /// The maximum size of an emitted batch. The remainder of a larger batch waits in `rest`.
     batch_rows: usize,
     rest: Option<RecordBatch>,
+    /// The size that the task asks for at the moment.
+    limit_rows: usize,
     /// Counts what the scans of the finished splits have skipped as malformed.
     skipped: Count,
     /// Set if the table may have changed since the checkpoint.
@@ -128,15 +131,16 @@ impl PlanReader {
             rows: None,
             batch_rows,
             rest: None,
+            limit_rows: batch_rows,
             skipped: Count::new(),
             policy,
             files,
         })
     }
 
-    /// Emits up to `batch_rows` rows and keeps the rest for the next call.
-    fn emit(&mut self, batch: RecordBatch) -> Result<SourceEvent> {
-        let rows = batch.num_rows().min(self.batch_rows);
+    /// Emits up to `rows_max` rows and keeps the rest for the next call.
+    fn emit(&mut self, batch: RecordBatch, rows_max: usize) -> Result<SourceEvent> {
+        let rows = batch.num_rows().min(rows_max);
         self.rest = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
         let batch = batch.slice(0, rows);
         self.files.iter_mut().try_for_each(|files| files.add(&batch))?;
@@ -185,7 +189,7 @@ impl SourceReader for PlanReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         loop {
             if let Some(rest) = self.rest.take() {
-                return self.emit(rest).map(Some);
+                return self.emit(rest, self.limit_rows).map(Some);
             }
             // Announce all splits first, so that the watermark cannot pass the rows of splits that are still
             // unread.
@@ -234,9 +238,14 @@ impl SourceReader for PlanReader {
             }
             let batch = batch.slice(skipped as usize, batch.num_rows() - skipped as usize);
             if batch.num_rows() > 0 {
-                return self.emit(batch).map(Some);
+                let is_small = batch.num_rows() <= UNDIVIDED_ROWS_MAX;
+                return self.emit(batch, if is_small { self.batch_rows } else { self.limit_rows }).map(Some);
             }
         }
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit_rows = rows;
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -18,7 +18,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Alignment, InputElement, TableWatermark};
+use super::{Alignment, InputElement, TableWatermark, batch_size::BatchSize};
 use crate::{
     counters::TaskCounters,
     operator::traits::{Side, SplitChange},
@@ -32,6 +32,8 @@ const NO_SPLIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the backlog and the count of skipped input are updated while the reader has no events, as after a
 /// damaged file.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+/// A reader that pauses this long after a part of a batch had no more rows.
+const NEXT_PART_TIMEOUT: Duration = Duration::from_millis(2);
 
 /// Reads one subtask's splits of a source.
 pub struct SourceInput {
@@ -46,6 +48,9 @@ pub struct SourceInput {
     /// Whether the subtask has neither got a split nor become idle for lack of one.
     awaits_split: bool,
     rate_limiter: Option<RateLimiter>,
+    batch_size: BatchSize,
+    /// The split whose batch is being emitted in parts.
+    divided_split: Option<u32>,
     splits: BTreeMap<u32, Activity>,
     queued: VecDeque<InputElement>,
     /// The reader's scan plan, if it has one. Used to add context to errors.
@@ -64,18 +69,23 @@ struct Activity {
     idle: bool,
 }
 
-/// The job's idleness and rate limit settings for sources.
+/// The job's idleness, rate limit and batch size settings for sources.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Timing {
     /// A split without rows for this long is marked idle. With `None`, only the reader can mark it idle.
     pub idle_timeout: Option<Duration>,
     /// The rate limit per subtask, if any.
     pub rows_per_second: Option<u64>,
+    /// The size of the first batch.
+    pub first_rows: usize,
+    /// The size of a full batch.
+    pub full_rows: usize,
 }
 
 impl Timing {
-    /// Caps a batch size at 10 ms worth of rows under the rate limit.
-    pub fn batch_rows(&self, rows: usize) -> usize {
+    /// Caps the size of a full batch at 10 ms worth of rows under the rate limit.
+    pub fn batch_rows(&self) -> usize {
+        let rows = self.full_rows.max(1);
         match self.rows_per_second {
             Some(rate) => rows.min(usize::try_from(rate / 100).unwrap_or(usize::MAX).max(1)),
             None => rows,
@@ -116,7 +126,7 @@ impl SourceInput {
         counters: Arc<TaskCounters>,
     ) -> Self {
         let (splits, queued) = Default::default();
-        let Timing { idle_timeout, rows_per_second } = timing;
+        let Timing { idle_timeout, rows_per_second, first_rows, .. } = timing;
         let rate_limiter = rows_per_second.map(RateLimiter::new);
         Self {
             uid,
@@ -127,6 +137,8 @@ impl SourceInput {
             started: None,
             awaits_split: true,
             rate_limiter,
+            batch_size: BatchSize::new(first_rows, timing.batch_rows()),
+            divided_split: None,
             splits,
             queued,
             plan,
@@ -187,6 +199,12 @@ impl SourceInput {
             if let Some(arrival) = self.queued.pop_front() {
                 return Ok(Some(arrival));
             }
+            if self.divided_split.is_some() && !self.batch_size.is_within_batch() {
+                self.end_batch();
+                continue;
+            }
+            let rows = self.batch_size.asked(self.counters.batch_ms.load(Relaxed), Instant::now().into_std());
+            self.reader.limit_batch_rows(rows);
             let backlog_rows = self.reader.backlog_rows();
             *self.counters.backlog_rows.lock() = backlog_rows;
             if self.stopped {
@@ -223,6 +241,7 @@ impl SourceInput {
                         return Err(explain(plan, error).await);
                     }
                 },
+                () = sleep(NEXT_PART_TIMEOUT), if self.divided_split.is_some() => self.end_batch(),
                 () = sleep(COUNT_INTERVAL), if self.skipped.is_some() || backlog_rows > Some(0) => {}
             }
         }
@@ -236,7 +255,17 @@ impl SourceInput {
         InputElement::Barrier { barrier, alignment: Duration::ZERO }
     }
 
+    /// Releases the watermark that has waited for the last part of a batch.
+    fn end_batch(&mut self) {
+        self.counters.is_within_batch.store(false, Relaxed);
+        self.queued
+            .extend(self.divided_split.take().map(|split| InputElement::Split(SplitChange::Rows(split))));
+    }
+
     fn event(&mut self, event: SourceEvent) {
+        if !matches!(event, SourceEvent::Rows { .. }) {
+            self.end_batch();
+        }
         match event {
             SourceEvent::Begin { split, name } => {
                 tracing::debug!(split = name, "a split begins");
@@ -247,6 +276,11 @@ impl SourceInput {
             }
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
+                self.batch_size.taken(batch.num_rows(), Instant::now().into_std());
+                if self.batch_size.is_within_batch() {
+                    self.divided_split = Some(split);
+                    self.counters.is_within_batch.store(true, Relaxed);
+                }
                 if let Some(rate_limiter) = &mut self.rate_limiter {
                     rate_limiter.consume(batch.num_rows());
                 }
@@ -296,6 +330,7 @@ impl SourceInput {
     }
 
     fn mark_idle(&mut self) {
+        self.end_batch();
         if std::mem::take(&mut self.awaits_split) {
             return self.queued.push_back(InputElement::Time(TimeChange::Idle));
         }

@@ -1,0 +1,73 @@
+//! Divides a reader's batches while its task asks for fewer rows, so that a barrier can go between the parts.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
+use arrow::array::RecordBatch;
+
+/// A batch of up to this many rows stays whole, so that a small table arrives at once.
+pub const UNDIVIDED_ROWS_MAX: usize = 64;
+
+/// The most rows that the next batch should have. Clones share the limit, and at first there is none.
+#[derive(Debug, Clone)]
+pub struct BatchLimit(Arc<AtomicUsize>);
+
+impl Default for BatchLimit {
+    fn default() -> Self {
+        Self(Arc::new(AtomicUsize::new(usize::MAX)))
+    }
+}
+
+impl BatchLimit {
+    /// Changes the limit, also for the rest of a batch that is being divided.
+    pub fn set(&self, rows: usize) {
+        self.0.store(rows.max(1), Relaxed);
+    }
+
+    /// Returns the parts of a batch, each with its offset. The first `skipped` rows do not count, because a
+    /// restored reader drops them.
+    pub fn parts(
+        &self,
+        batch: RecordBatch,
+        skipped: u64,
+    ) -> impl Iterator<Item = (u64, RecordBatch)> + Send + use<> {
+        let (limit, rows) = (self.clone(), batch.num_rows());
+        let uncounted = if rows <= UNDIVIDED_ROWS_MAX { rows } else { skipped as usize };
+        let mut rest = Some((0_usize, batch));
+        std::iter::from_fn(move || {
+            let (start, batch) = rest.take()?;
+            let end = start.max(uncounted).saturating_add(limit.0.load(Relaxed));
+            if end >= rows {
+                return Some((start as u64, batch));
+            }
+            rest = Some((end, batch.slice(end - start, rows - end)));
+            Some((start as u64, batch.slice(0, end - start)))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, Int64Array};
+
+    use super::*;
+
+    fn batch(rows: std::ops::Range<i64>) -> RecordBatch {
+        RecordBatch::try_from_iter([("n", Arc::new(Int64Array::from_iter_values(rows)) as ArrayRef)]).unwrap()
+    }
+
+    #[test]
+    fn each_part_follows_the_current_limit() {
+        let limit = BatchLimit::default();
+        let mut parts = limit.parts(batch(0..100), 10);
+        for (rows, expected) in [(1, 0..11), (4, 11..15), (85, 15..100)] {
+            limit.set(rows);
+            assert_eq!(parts.next(), Some((expected.start as u64, batch(expected))));
+        }
+        assert_eq!(parts.next(), None);
+        limit.set(1);
+        assert_eq!(limit.parts(batch(0..64), 0).count(), 1);
+    }
+}

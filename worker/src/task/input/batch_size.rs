@@ -1,0 +1,68 @@
+//! Sizes a source's batches by the time that the task took for the last ones, including its waits for consumers.
+//! A barrier can enter only between two batches.
+
+use std::time::{Duration, Instant};
+
+use thalweg_connector_core::throughput::{Throughput, varied};
+
+/// The number of rows to ask a reader for.
+pub struct BatchSize {
+    throughput: Throughput,
+    full_rows: usize,
+    asked_rows: usize,
+    /// The rows read so far of a full batch that comes in parts.
+    part_rows: usize,
+    batches: u64,
+    /// The rows of the batch that the task works on, and when it took them.
+    current: Option<(usize, Instant)>,
+}
+
+impl BatchSize {
+    /// Starts at `first_rows`, and grows up to `full_rows`.
+    pub fn new(first_rows: usize, full_rows: usize) -> Self {
+        let throughput = Throughput::new(first_rows);
+        Self { throughput, full_rows, asked_rows: 0, part_rows: 0, batches: 0, current: None }
+    }
+
+    /// Records that the task is ready for more rows, and returns how many.
+    pub fn asked(&mut self, batch_ms: u32, now: Instant) -> usize {
+        if let Some((rows, taken)) = self.current.take() {
+            self.throughput.record(rows, now - taken, Duration::from_millis(batch_ms.into()));
+        }
+        let rows = self.throughput.rows(1).max(varied(1, self.batches));
+        self.asked_rows = rows.min(self.full_rows - self.part_rows);
+        self.asked_rows
+    }
+
+    /// Records that the task took a batch.
+    pub fn taken(&mut self, rows: usize, now: Instant) {
+        self.current = Some((rows, now));
+        self.batches += 1;
+        let is_part = rows == self.asked_rows && self.part_rows + rows < self.full_rows;
+        self.part_rows = if is_part { self.part_rows + rows } else { 0 };
+    }
+
+    /// Returns whether the last rows may be only a part of what the reader would have returned at once.
+    pub fn is_within_batch(&self) -> bool {
+        self.part_rows > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_end_where_full_batches_would() {
+        let (mut size, now) = (BatchSize::new(1, 1_000), Instant::now());
+        let mut sizes = Vec::new();
+        for _ in 0..50 {
+            let rows = size.asked(0, now);
+            size.taken(rows, now);
+            sizes.push(rows);
+            assert_eq!(size.is_within_batch(), !sizes.iter().sum::<usize>().is_multiple_of(1_000));
+        }
+        assert_eq!((sizes[0], sizes[49]), (1, 1_000));
+        assert_eq!(size.asked(0, now + Duration::from_secs(9)), 12);
+    }
+}
