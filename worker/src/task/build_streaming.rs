@@ -145,6 +145,7 @@ impl StreamingParts<'_> {
             manifest.as_ref(),
             &connectors,
             &context,
+            &self.leader,
         )
         .await?;
         let checkpointing = Checkpointing::new(
