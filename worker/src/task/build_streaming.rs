@@ -171,16 +171,16 @@ impl StreamingParts<'_> {
                 let alignment = watermarks
                     .and_then(|options| options.alignment.clone())
                     .map(|spec| Alignment::new(spec, attempt, self.leader, self.allowed));
-                TaskInput::Source(Box::new(source.aligned(alignment).with_table_watermark(table_watermark)))
+                TaskInput::Source(source.aligned(alignment).with_table_watermark(table_watermark))
             }
             ChainInput::Edges { edges, columns } => {
                 let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
-                TaskInput::Edges(Box::new(EdgeInput::new(producers)))
+                TaskInput::Edges(EdgeInput::new(producers))
             }
             ChainInput::TwoInput { left, right, kind, .. } => {
                 let left = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
                 let right = opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?;
-                TaskInput::Edges(Box::new(EdgeInput::new(opener.both_sides(kind, left, right))))
+                TaskInput::Edges(EdgeInput::new(opener.both_sides(kind, left, right)))
             }
         };
         Ok(StreamingTask {

@@ -1,13 +1,14 @@
 //! Wraps a sink's writer, so that it gets rows only while the worker has its lease, and only after their keys
 //! are in the undo log.
 
-use std::mem;
+use std::{mem, time::Instant};
 
 use arrow::array::RecordBatch;
 use thalweg_connector_core::{
     error::Result,
     lease::Lease,
     sink::{Prepared, SinkOutcome, SinkWriter},
+    throughput::FlushLimit,
 };
 use thalweg_graph::checkpoint::Barrier;
 
@@ -24,6 +25,9 @@ pub struct UpsertWriter {
     recovery: Option<Box<UpsertRecovery>>,
     buffer: Vec<RecordBatch>,
     buffer_bytes: usize,
+    buffer_rows: usize,
+    /// Keeps the buffer small if the sink is slow, since a barrier waits for it.
+    limit: FlushLimit,
 }
 
 impl UpsertWriter {
@@ -37,7 +41,15 @@ impl UpsertWriter {
             lease.wait().await;
             recovery.restore(&mut *inner).await?;
         }
-        Ok(Self { inner, lease, recovery, buffer: Vec::new(), buffer_bytes: 0 })
+        Ok(Self {
+            inner,
+            lease,
+            recovery,
+            buffer: Vec::new(),
+            buffer_bytes: 0,
+            buffer_rows: 0,
+            limit: FlushLimit::default(),
+        })
     }
 
     /// Writes the rows, or buffers them until their keys are logged.
@@ -47,8 +59,9 @@ impl UpsertWriter {
             return self.inner.write(batch).await;
         }
         self.buffer_bytes += batch_bytes(&batch);
+        self.buffer_rows += batch.num_rows();
         self.buffer.push(batch);
-        if self.buffer_bytes >= BUFFER_BYTES_MAX {
+        if self.buffer_bytes >= BUFFER_BYTES_MAX || self.buffer_rows >= self.limit.rows() {
             self.flush().await?;
         }
         Ok(())
@@ -62,6 +75,7 @@ impl UpsertWriter {
     /// Logs the buffered rows and passes them on.
     pub async fn flush(&mut self) -> Result<()> {
         self.lease.wait().await;
+        let start = Instant::now();
         if let Some(recovery) = &mut self.recovery {
             recovery.log(&self.buffer).await?;
         }
@@ -69,6 +83,9 @@ impl UpsertWriter {
         for batch in mem::take(&mut self.buffer) {
             self.lease.wait().await;
             self.inner.write(batch).await?;
+        }
+        if self.buffer_rows > 0 {
+            self.limit.record(mem::take(&mut self.buffer_rows), start.elapsed());
         }
         Ok(())
     }

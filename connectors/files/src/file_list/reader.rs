@@ -22,6 +22,7 @@ use futures::{
 };
 use thalweg_connector_core::{
     Environment,
+    batch_limit::BatchLimit,
     error::{Error, Result},
     options::TableOptions,
     storage::Location,
@@ -53,6 +54,7 @@ pub struct FileReader {
     schema: SchemaRef,
     projection: Arc<[usize]>,
     batch_rows: usize,
+    limit: Option<BatchLimit>,
     deletes: Option<Arc<dyn LoadDeletes>>,
     pub(super) output: SchemaRef,
     /// Skips row groups of Parquet files. It refers to projected columns.
@@ -101,10 +103,16 @@ impl FileReader {
             schema,
             projection: projection.into(),
             batch_rows: batch_rows.max(1),
+            limit: None,
             deletes,
             predicate: None,
             skipped: Count::new(),
         })
+    }
+
+    /// Returns a reader that divides its batches as `limit` says.
+    pub fn with_limit(&self, limit: &BatchLimit) -> Self {
+        Self { limit: Some(limit.clone()), ..self.clone() }
     }
 
     /// Reads a file in order, beginning with the row at the position `from`. No batch is empty.
@@ -152,10 +160,13 @@ impl FileReader {
         };
         let mut split = self.locate(file, range, &deletes)?;
         self.fill_in_defaults(&mut split).await?;
-        let batches = match split.file.layout.format {
+        let mut batches = match split.file.layout.format {
             FileFormat::Parquet => self.read_parquet(&split, from)?,
             _ => self.read_other(&split).await?,
         };
+        if let Some(limit) = self.limit.clone() {
+            batches = divided(batches, limit, from);
+        }
         let rows = batches.try_filter_map(move |(first, batch)| {
             let positions = first..first + batch.num_rows() as u64;
             let column = |index| self.column(&split, index, &batch, &positions);
@@ -295,4 +306,12 @@ impl FileReader {
             None => Arc::new(Int64Array::from_iter_values(positions.start as i64..positions.end as i64)),
         })
     }
+}
+
+fn divided(batches: PositionedBatches, limit: BatchLimit, from: u64) -> PositionedBatches {
+    let parts = batches.map_ok(move |(first, batch)| {
+        let parts = limit.parts(batch, from.saturating_sub(first));
+        stream::iter(parts.map(move |(offset, part)| Ok::<_, Error>((first + offset, part))))
+    });
+    parts.try_flatten().boxed()
 }

@@ -10,8 +10,9 @@ use std::{
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use datafusion::{execution::runtime_env::RuntimeEnv, physical_plan::metrics::Count};
-use futures::{StreamExt as _, future::BoxFuture};
+use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use thalweg_connector_core::{
+    batch_limit::BatchLimit,
     error::{Error, Result},
     guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
@@ -66,6 +67,7 @@ pub struct WatchedDirectoryReader {
     /// The rows and bytes of the files read so far, from which the rows of the others are estimated.
     finished: (u64, u64),
     step: Step,
+    limit: BatchLimit,
     /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
     started: bool,
     has_backlog: bool,
@@ -118,6 +120,7 @@ pub async fn open_reader(
         unfinished_bytes: 0,
         finished: (0, 0),
         step: Step::Waiting(Box::pin(sleep(interval))),
+        limit: BatchLimit::default(),
         started: false,
         has_backlog: false,
         idle: false,
@@ -345,6 +348,16 @@ fn until_next(interval: Duration) -> Duration {
     Duration::from_nanos((interval_ns - now_ns % interval_ns) as u64)
 }
 
+fn divided(rows: Rows, limit: BatchLimit, mut skipped: u64) -> Rows {
+    let parts = rows.map_ok(move |batch| {
+        let count = batch.num_rows() as u64;
+        let parts = limit.parts(batch, skipped);
+        skipped = skipped.saturating_sub(count);
+        stream::iter(parts.map(|(_, part)| Ok::<_, Error>(part)))
+    });
+    parts.try_flatten().boxed()
+}
+
 #[async_trait]
 impl SourceReader for WatchedDirectoryReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
@@ -377,6 +390,7 @@ impl SourceReader for WatchedDirectoryReader {
                     let file = file.clone();
                     let bucket = self.buckets.entry(FileId::of(&file.status.path).bucket()).or_default();
                     let reading = Reading::new(status, bucket, &self.digester, self.policy.clone());
+                    let rows = divided(rows, self.limit.clone(), reading.rows_to_skip());
                     self.step = Step::Reading(file, reading, rows);
                 }
                 Step::Reading(_, _, rows) => {
@@ -389,6 +403,10 @@ impl SourceReader for WatchedDirectoryReader {
                 }
             }
         }
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

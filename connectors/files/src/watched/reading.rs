@@ -90,9 +90,14 @@ impl Reading {
         }
     }
 
+    /// Returns how many of the next rows were emitted before.
+    pub fn rows_to_skip(&self) -> u64 {
+        self.earlier.as_ref().map_or(0, |earlier| earlier.rows - self.rows)
+    }
+
     /// Takes the file's next batch.
     pub fn unread(&mut self, batch: &RecordBatch, digester: &Digester) -> Result<NextStep> {
-        let left = self.earlier.as_ref().map_or(0, |earlier| earlier.rows - self.rows);
+        let left = self.rows_to_skip();
         let skipped = left.min(batch.num_rows() as u64) as usize;
         self.count(&batch.slice(0, skipped), digester)?;
         if let Some(earlier) = self.earlier.take_if(|earlier| earlier.rows == self.rows) {

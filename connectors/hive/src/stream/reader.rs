@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, future::BoxFuture, stream::BoxStream};
 use thalweg_connector_core::{
     Environment,
+    batch_limit::BatchLimit,
     error::{Error, Result},
     guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
@@ -55,6 +56,7 @@ struct PartitionReader {
     queue: VecDeque<(String, DataFile, u64)>,
     events: VecDeque<SourceEvent>,
     state: ReaderState,
+    limit: BatchLimit,
     poll_started: Instant,
 }
 
@@ -111,6 +113,7 @@ pub async fn open_reader(
         progress,
         queue: VecDeque::new(),
         events: VecDeque::from([begin]),
+        limit: BatchLimit::default(),
         poll_started: Instant::now(),
     }))
 }
@@ -194,8 +197,11 @@ impl PartitionReader {
     /// Opens the next file, or schedules the next poll.
     fn advance(&mut self) {
         if let Some((partition, file, from)) = self.queue.pop_front() {
-            self.state =
-                ReaderState::Reading(partition, FileVersion::of(&file), self.check.files.read(file, from));
+            self.state = ReaderState::Reading(
+                partition,
+                FileVersion::of(&file),
+                self.check.files.with_limit(&self.limit).read(file, from),
+            );
             return;
         }
         if matches!(self.state, ReaderState::Reading(..)) {
@@ -240,6 +246,10 @@ impl SourceReader for PartitionReader {
 
     fn poll_started(&self) -> Option<Instant> {
         (self.monitor.subtask.parallelism > 1).then_some(self.poll_started)
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

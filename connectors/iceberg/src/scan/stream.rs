@@ -13,6 +13,7 @@ use futures::{StreamExt, TryStreamExt, stream, stream::BoxStream};
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     Environment,
+    batch_limit::BatchLimit,
     error::{Error, Result},
     options::TableOptions,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
@@ -91,9 +92,12 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
     };
     let poll_started = (follower.follows() && !follower.is_alone).then_some(poll_receiver);
     let steps = stream::try_unfold(follower, |mut follower| async move {
-        Ok::<_, Error>(follower.next_step().await?.map(|step| (step.run(), follower)))
+        Ok::<_, Error>(follower.next_step().await?.map(|step| (step, follower)))
     });
-    Ok(Box::new(SnapshotReader { cursors, poll_started, progress: steps.try_flatten().boxed() }))
+    let limit = BatchLimit::default();
+    let shared = limit.clone();
+    let steps = steps.map_ok(move |step: ReadStep| step.run(&shared));
+    Ok(Box::new(SnapshotReader { limit, cursors, poll_started, progress: steps.try_flatten().boxed() }))
 }
 
 fn split_name(bucket: u32) -> String {
@@ -109,6 +113,7 @@ type Progress = (Option<SourceEvent>, Cursors);
 
 /// Keeps the pending work in a stream, which makes `next` cancel safe.
 struct SnapshotReader {
+    limit: BatchLimit,
     cursors: Cursors,
     poll_started: Option<watch::Receiver<Instant>>,
     progress: BoxStream<'static, Result<Progress>>,
@@ -128,6 +133,10 @@ impl SourceReader for SnapshotReader {
 
     fn poll_started(&self) -> Option<Instant> {
         self.poll_started.as_ref().map(|started| *started.borrow())
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
@@ -172,13 +181,14 @@ enum ReaderState {
 }
 
 impl ReadStep {
-    fn run(self) -> BoxStream<'static, Result<Progress>> {
+    fn run(self, limit: &BatchLimit) -> BoxStream<'static, Result<Progress>> {
         match self {
             Self::Event(event) => stream::iter([Ok((Some(event), Cursors::new()))]).boxed(),
             Self::Move(cursors) => stream::iter([Ok((None, cursors))]).boxed(),
             Self::Read { increment, reader, file, from } => {
                 let path = file.url.clone();
-                let progress = reader.read(file, from).map_ok(move |FileRows { batch, next_position }| {
+                let rows = reader.with_limit(limit).read(file, from);
+                let progress = rows.map_ok(move |FileRows { batch, next_position }| {
                     let cursor =
                         StreamCursor::Within { increment, path: path.clone(), position: next_position };
                     (

@@ -386,6 +386,23 @@ mod tests {
     }
 
     #[test]
+    fn no_watermark_comes_between_the_parts_of_a_batch() {
+        let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![9]));
+        let batch = RecordBatch::try_from_iter([("t", times)]).unwrap();
+        let t = col("t", batch.schema_ref()).unwrap();
+        let mut operator = Watermarks::new(t, WatermarkInterval::default(), None, Arc::default());
+        let mut out = Vec::new();
+        let mut rest: [Box<dyn Operator>; 0] = [];
+        let mut next = Next::new(&mut rest, &mut out);
+        operator.counters.is_within_batch.store(true, Relaxed);
+        operator.process_batch(batch.clone(), &mut next).unwrap();
+        operator.process_batch(batch, &mut next).unwrap();
+        operator.counters.is_within_batch.store(false, Relaxed);
+        operator.handle_split(SplitChange::Rows(0), &mut next).unwrap();
+        assert!(matches!(out[..], [Element::Rows(_), Element::Rows(_), Element::Watermark(Watermark(9))]));
+    }
+
+    #[test]
     fn rows_end_idleness_but_do_not_move_a_shared_watermark() {
         use SplitChange::{Advance, Begin, Idle, Rows, Shared};
         let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![9]));

@@ -50,8 +50,8 @@ pub enum InputElement {
 
 /// The input that feeds an operator chain.
 pub enum TaskInput {
-    Source(Box<SourceInput>),
-    Edges(Box<EdgeInput>),
+    Source(SourceInput),
+    Edges(EdgeInput),
 }
 
 impl TaskInput {
