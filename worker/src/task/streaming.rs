@@ -115,14 +115,14 @@ impl StreamingTask {
             }
             buffered_since = output.holds_back().then(|| buffered_since.unwrap_or_else(time::Instant::now));
             let flush_at = buffered_since.map(|since| since + buffer_timeout);
-            let wake_at_ms = self.chain.wake_at_ms();
-            // Timers take turns with the input, so that neither can starve the other.
-            let is_overdue = !std::mem::take(&mut has_woken) && wake_at_ms.is_some_and(|ms| ms < now_ms());
             if flush_at.is_some_and(|at| at <= time::Instant::now()) {
                 output.flush().await?;
                 buffered_since = None;
                 continue;
             }
+            let wake_at_ms = self.chain.wake_at_ms();
+            // Timers take turns with the input, so that neither can starve the other.
+            let is_overdue = !std::mem::take(&mut has_woken) && wake_at_ms.is_some_and(|ms| ms < now_ms());
             let arrival = tokio::select! {
                 biased;
                 state = self.checkpointing.completed() => {
@@ -172,10 +172,7 @@ impl StreamingTask {
                     continue;
                 }
                 arrival => {
-                    was_idle |= matches!(
-                        arrival,
-                        InputElement::Time(TimeChange::Idle) | InputElement::Split(SplitChange::Idle(_))
-                    );
+                    was_idle |= is_idle_marker(&arrival);
                     self.process(arrival, &mut out, &mut cost, counters)
                 }
             };
@@ -422,6 +419,10 @@ impl StreamingTask {
             }
         }
     }
+}
+
+fn is_idle_marker(element: &InputElement) -> bool {
+    matches!(element, InputElement::Time(TimeChange::Idle) | InputElement::Split(SplitChange::Idle(_)))
 }
 
 fn instant_of(time_ms: i64) -> time::Instant {
