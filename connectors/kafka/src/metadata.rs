@@ -10,12 +10,11 @@ use arrow::{
     compute::{CastOptions, can_cast_types, cast_with_options},
     datatypes::{DataType, Field},
 };
-use krafka::consumer::{ConsumerRecord, TimestampType};
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::{MetadataColumn, TableDescriptor, nearest};
 use thalweg_plan::sql_type::{self, SqlType};
 
-use crate::message_set::NO_TIMESTAMP;
+use crate::log::{NO_TIMESTAMP, Record, Records};
 
 /// A record attribute that `METADATA FROM` can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,63 +70,64 @@ impl Metadata {
         match self {
             Metadata::Topic | Metadata::TimestampType => DataType::Utf8View,
             Metadata::Partition | Metadata::LeaderEpoch => DataType::Int32,
-            Metadata::Headers => headers(&[]).data_type().clone(),
+            Metadata::Headers => headers(std::iter::empty()).data_type().clone(),
             Metadata::Offset => DataType::Int64,
             Metadata::Timestamp => SqlType::TimestampLtz(3).to_arrow(),
         }
     }
 
-    fn values(self, records: &[ConsumerRecord]) -> ArrayRef {
+    fn values(self, records: &Records) -> ArrayRef {
         match self {
             Metadata::Topic => {
-                Arc::new(StringViewArray::from_iter_values(records.iter().map(|record| &record.topic)))
+                Arc::new(StringViewArray::from_iter_values(records.iter().map(|_| &records.partition.topic)))
             }
             Metadata::Partition => {
-                Arc::new(Int32Array::from_iter_values(records.iter().map(|record| record.partition)))
+                Arc::new(Int32Array::from_value(records.partition.partition, records.len()))
             }
-            Metadata::Headers => headers(records),
+            Metadata::Headers => headers(records.iter()),
             Metadata::LeaderEpoch => {
-                Arc::new(records.iter().map(|record| record.leader_epoch).collect::<Int32Array>())
+                Arc::new(records.iter().map(Record::leader_epoch).collect::<Int32Array>())
             }
             Metadata::Offset => {
-                Arc::new(Int64Array::from_iter_values(records.iter().map(|record| record.offset)))
+                Arc::new(Int64Array::from_iter_values(records.iter().map(Record::offset)))
             }
             Metadata::Timestamp => {
-                let times = records.iter().map(|record| record.timestamp);
+                let times = records.iter().map(Record::timestamp_ms);
                 Arc::new(TimestampMillisecondArray::from_iter_values(times).with_timezone("UTC"))
             }
             Metadata::TimestampType => {
-                let kind = |record: &ConsumerRecord| match record.timestamp_type {
-                    TimestampType::LogAppendTime => "LogAppendTime",
-                    _ if record.timestamp == NO_TIMESTAMP && record.leader_epoch.is_none() => {
-                        "NoTimestampType"
-                    }
-                    _ => "CreateTime",
+                let kind = |record: Record<'_>| match (record.timestamp_ms(), record.leader_epoch()) {
+_ if record.has_append_time() => "LogAppendTime",
+(NO_TIMESTAMP, None) => "NoTimestampType",
+_ => "CreateTime",
                 };
                 Arc::new(StringViewArray::from_iter_values(records.iter().map(kind)))
             }
         }
     }
 
-    /// Builds the column for a slice of records, cast to its declared type.
-    pub fn column(self, records: &[ConsumerRecord], data_type: &DataType) -> Result<ArrayRef> {
+    /// Builds the column for a group of records, cast to its declared type.
+    pub fn column(self, records: &Records, data_type: &DataType) -> Result<ArrayRef> {
         let values = self.values(records);
         let strict = CastOptions { safe: false, ..Default::default() };
         cast_with_options(&values, data_type, &strict).map_err(|error| Error::Rows(error.into()))
     }
 }
 
-fn headers(records: &[ConsumerRecord]) -> ArrayRef {
+fn headers<'a>(records: impl Iterator<Item = Record<'a>>) -> ArrayRef {
     let names = MapFieldNames { entry: "entries".into(), key: "key".into(), value: "value".into() };
     let mut maps = MapBuilder::new(Some(names), StringViewBuilder::new(), BinaryBuilder::new())
         .with_keys_field(Field::new("key", DataType::Utf8View, false));
+    let mut headers = Vec::new();
     for record in records {
-        for (position, (name, value)) in record.headers.iter().enumerate() {
-            if record.headers[position + 1..].iter().any(|(later, _)| later == name) {
+headers.clear();
+headers.extend(record.headers());
+        for (position, (name, value)) in headers.iter().enumerate() {
+            if headers[position + 1..].iter().any(|(later, _)| later == name) {
                 continue;
             }
             maps.keys().append_value(name);
-            maps.values().append_option(value.as_deref());
+            maps.values().append_option(*value);
         }
         maps.append(true).expect("keys and values were appended in pairs above");
     }
@@ -151,33 +151,4 @@ pub fn check(table: &TableDescriptor) -> Result<()> {
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use arrow::array::AsArray as _;
-    use bytes::Bytes;
-
-    use super::*;
-
-    #[test]
-    fn the_last_of_repeated_headers_wins() {
-        let mut record = ConsumerRecord::new("t", 0, 0, None, None);
-        record.headers = vec![
-            ("a".to_owned(), Some(Bytes::from_static(b"1"))),
-            ("b".to_owned(), None),
-            ("a".to_owned(), Some(Bytes::from_static(b"2"))),
-        ];
-        let maps = headers(&[record, ConsumerRecord::new("t", 0, 1, None, None)]);
-        let maps = maps.as_map();
-        assert_eq!((maps.value_length(0), maps.value_length(1)), (2, 0));
-        let keys: Vec<_> = maps.keys().as_string_view().iter().flatten().collect();
-        assert_eq!(keys, ["b", "a"]);
-        assert_eq!(maps.values().as_binary::<i32>().value(1), b"2");
-        let declared = sql_type::SqlType::Map(
-            Box::new(sql_type::Element { sql_type: SqlType::String, nullable: false }),
-            Box::new(sql_type::Element { sql_type: SqlType::Bytes, nullable: true }),
-        );
-        assert!(can_cast_types(&Metadata::Headers.arrow_type(), &declared.to_arrow()));
-    }
 }

@@ -29,8 +29,6 @@ pub struct Range {
 }
 
 /// Checks that each start offset exists. If one does not, applies `auto.offset.reset` or fails.
-///
-/// Without this check, the client would silently reset an offset that is past the end of the log.
 pub async fn check_start_offsets(
     client: &Client,
     mut ranges: Vec<Range>,
@@ -158,7 +156,8 @@ async fn resolve(
     }
 }
 
-async fn list_offsets(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Offsets> {
+/// Lists offsets with the table's isolation level.
+pub async fn list_offsets(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Offsets> {
     list_offsets_with_isolation(client, partitions, spec, client.properties.reads_committed()).await
 }
 
@@ -203,7 +202,7 @@ async fn request_offsets(
 /// because the admin client would keep retrying on -1.
 pub async fn at_time(client: &Client, partitions: &[TopicPartition], time: i64) -> Result<Offsets> {
     let request_error = |error| failed("look for offsets at", &client.servers, error);
-    let consumer = client.properties.consumer(&client.kafka, 1).build().await.map_err(request_error)?;
+    let consumer = client.properties.consumer(&client.kafka).build().await.map_err(request_error)?;
     let request: Vec<(&str, i32)> =
         partitions.iter().map(|partition| (partition.topic.as_str(), partition.partition)).collect();
     let mut offsets = Offsets::new();
@@ -252,7 +251,7 @@ async fn committed(
     Ok(offsets)
 }
 
-fn unknown_offset(partition: &TopicPartition) -> Error {
+pub fn unknown_offset(partition: &TopicPartition) -> Error {
     Error::Internal(format!(
         "Kafka returned no offset for partition {} of topic `{}`",
         partition.partition, partition.topic

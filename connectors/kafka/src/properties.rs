@@ -238,36 +238,13 @@ impl Properties {
         self.protocol().ends_with("SSL")
     }
 
-    /// Returns a builder for a consumer that joins no group. The caller assigns its partitions.
-    pub fn consumer(&self, kafka: &Kafka, batch_rows: usize) -> ConsumerBuilder {
-        let rows = self.size("max.poll.records").unwrap_or(i32::MAX).min(batch_rows.max(1) as i32);
+    /// Returns a builder for a consumer that only looks up offsets.
+    pub fn consumer(&self, kafka: &Kafka) -> ConsumerBuilder {
         let isolation = match self.reads_committed() {
             true => IsolationLevel::ReadCommitted,
             false => IsolationLevel::ReadUncommitted,
         };
-        let mut builder = kafka
-            .consumer_without_group()
-            .isolation_level(isolation)
-            .auto_offset_reset(self.offset_reset().unwrap_or(AutoOffsetReset::None))
-            .max_poll_records(rows)
-            .max_buffered_records(rows.saturating_mul(2))
-            .metrics_push(false);
-        if let Some(rack) = self.text("client.rack") {
-            builder = builder.client_rack(rack);
-        }
-        if let Some(bytes) = self.size("fetch.min.bytes") {
-            builder = builder.fetch_min_bytes(bytes);
-        }
-        if let Some(bytes) = self.size("fetch.max.bytes") {
-            builder = builder.fetch_max_bytes(bytes);
-        }
-        if let Some(bytes) = self.size("max.partition.fetch.bytes") {
-            builder = builder.max_partition_fetch_bytes(bytes);
-        }
-        if let Some(wait) = self.duration("fetch.max.wait.ms") {
-            builder = builder.fetch_max_wait(wait);
-        }
-        builder
+        kafka.consumer_without_group().isolation_level(isolation).metrics_push(false)
     }
 
     /// Returns which replicas must have a record before it is acknowledged. The default is all.

@@ -1,18 +1,18 @@
 //! The Kafka source reader: decodes the records that the poller fetches, and tracks each partition's offset.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use futures::{
     StreamExt as _,
-    stream::{self, BoxStream},
+    stream::BoxStream,
 };
-use krafka::consumer::{ConsumerRecord, TopicPartition};
+use krafka::consumer::TopicPartition;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     error::{Error, Result},
-    source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
+    source::{FetchInterval, OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::table::TableDescriptor;
 use tokio::sync::mpsc;
@@ -22,10 +22,11 @@ use crate::{
     dead_letters::DeadLetters,
     error::KafkaError,
     group_offsets::{self, AutoCommit},
+    groups::{self, Input},
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
     poller::{Fetched, Poller, missing_partition},
-    rows::{MalformedRecord, RowDecoder, SchemaLoader},
+    rows::{MalformedRecord, RowDecoder},
     topics,
 };
 
@@ -89,15 +90,17 @@ enum Pending {
 pub struct KafkaReader {
     client: Client,
     options: KafkaOptions,
-    fetched: BoxStream<'static, Result<Fetched>>,
+    /// Spawned at the first read, when its interval is known.
+    poller: Option<(Poller, mpsc::Sender<Result<Fetched>>)>,
+    inputs: BoxStream<'static, Result<Input>>,
     rows: RowDecoder,
     splits: Vec<Split>,
-    by_partition: HashMap<TopicPartition, usize>,
+    partitions: HashSet<TopicPartition>,
     pending: VecDeque<Pending>,
     dead_letters: Option<DeadLetters>,
     auto_commit: Option<AutoCommit>,
     malformed_count: u64,
-    /// As of the latest poll that was decoded.
+    /// As of the latest group that was decoded.
     lag: Option<u64>,
 }
 
@@ -149,22 +152,6 @@ async fn restored(
     Ok(ranges)
 }
 
-/// Yields each poll once the schemas of its records are loaded. A stream keeps its place when a barrier cancels
-/// the wait, so a slow registry holds up no checkpoint and is not asked anew after each.
-fn with_schemas(
-    polls: mpsc::Receiver<Result<Fetched>>,
-    loader: SchemaLoader,
-) -> BoxStream<'static, Result<Fetched>> {
-    let loaded = stream::try_unfold((polls, loader), |(mut polls, loader)| async move {
-        let Some(fetched) = polls.recv().await.transpose()? else { return Ok(None) };
-        if let Fetched::Records { records, .. } = &fetched {
-            loader.load(records).await?;
-        }
-        Ok(Some((fetched, (polls, loader))))
-    });
-    loaded.boxed()
-}
-
 impl KafkaReader {
     /// Starts reading `ranges`. If `subtask` is given, also discovers new partitions for that subtask.
     pub async fn open(
@@ -180,15 +167,18 @@ impl KafkaReader {
             Malformed::DeadLetter(topic) => Some(DeadLetters::open(&client, topic).await?),
             _ => None,
         };
-        let fetched = Poller::start(client.clone(), options.clone(), subtask, &ranges, batch_rows).await?;
+        let poller = Poller::new(client.clone(), options.clone(), subtask, &ranges);
+        let (sender, responses) = mpsc::channel(1);
+        let records_max = client.properties.size("max.poll.records").map_or(batch_rows, |max| batch_rows.min(max as usize));
         let mut reader = Self {
             auto_commit: AutoCommit::start(&client, &options, table),
             client,
             options,
-            fetched: with_schemas(fetched, rows.schema_loader()),
+            poller: Some((poller, sender)),
+inputs: groups::of(responses, rows.schema_loader(), records_max.max(1)),
             rows,
             splits: Vec::new(),
-            by_partition: HashMap::new(),
+            partitions: HashSet::new(),
             pending: VecDeque::new(),
             dead_letters,
             malformed_count: 0,
@@ -201,48 +191,28 @@ impl KafkaReader {
     fn add_ranges(&mut self, ranges: Vec<Range>) {
         for Range { partition, start, stop } in ranges {
             let number = self.splits.len();
-            self.by_partition.insert(partition.clone(), number);
+            self.partitions.insert(partition.clone());
             self.splits.push(Split { partition, next: start, stop, ended: false });
             self.pending.push_back(Pending::Begin(number));
         }
     }
 
-    /// Decodes a poll result into pending events. It is synchronous, which keeps `next` cancel safe.
-    fn enqueue(&mut self, fetched: Fetched) -> Result<()> {
-        let (records, positions) = match fetched {
-            Fetched::Discovered(ranges) => {
-                self.add_ranges(ranges);
-                return Ok(());
-            }
-            Fetched::Records { records, positions, lag } => {
+    /// Decodes an input into pending events. It is synchronous, which keeps `next` cancel safe.
+    fn enqueue(&mut self, input: Input) -> Result<()> {
+        match input {
+            Input::Discovered(ranges) => self.add_ranges(ranges),
+            Input::Lag(lag) => self.lag = lag,
+            Input::Group { split, records, next, lag } => {
                 self.lag = lag;
-                (records, positions)
-            }
-        };
-        let mut malformed = Vec::new();
-        for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
-            self.decode_run(run, &mut malformed)?;
-        }
-        for (partition, next) in positions {
-            if let Some(&split) = self.by_partition.get(&partition) {
-                self.pending.push_back(Pending::Advance { split, next });
+                let mut malformed = Vec::new();
+                let batch = self.rows.decode(&records, &mut malformed)?;
+                self.pending.push_back(match batch.num_rows() {
+                    0 => Pending::Advance { split, next },
+                    _ => Pending::Rows { split, batch, next },
+                });
+                self.handle_malformed(malformed)?;
             }
         }
-        self.handle_malformed(malformed)
-    }
-
-    /// Decodes consecutive records of one partition, up to its stop offset.
-    fn decode_run(&mut self, run: &[ConsumerRecord], malformed: &mut Vec<MalformedRecord>) -> Result<()> {
-        let partition = TopicPartition::new(run[0].topic.to_string(), run[0].partition);
-        let Some(&split) = self.by_partition.get(&partition) else { return Ok(()) };
-        let stop = self.splits[split].stop.unwrap_or(i64::MAX);
-        let Some(next) = run.last().map(|record| record.offset + 1) else { return Ok(()) };
-        let wanted = &run[..run.partition_point(|record| record.offset < stop)];
-        let batch = self.rows.decode(wanted, malformed)?;
-        self.pending.push_back(match batch.num_rows() {
-            0 => Pending::Advance { split, next },
-            _ => Pending::Rows { split, batch, next },
-        });
         Ok(())
     }
 
@@ -293,8 +263,7 @@ impl KafkaReader {
 
     fn advance(&mut self, number: usize, next: i64) {
         let split = &mut self.splits[number];
-        // A fetch may pass the stop offset. The group's next reader must still get those records.
-        split.next = next.min(split.stop.unwrap_or(i64::MAX));
+        split.next = next;
         if let Some(auto_commit) = &self.auto_commit {
             auto_commit.advance(&split.partition, split.next);
         }
@@ -310,7 +279,20 @@ impl KafkaReader {
 
 #[async_trait]
 impl SourceReader for KafkaReader {
+    fn set_fetch_interval(&mut self, interval: FetchInterval) {
+        if let Some((poller, _)) = &mut self.poller {
+            poller.interval = Some(interval);
+        }
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.lag == Some(0)
+    }
+
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
+        if let Some((poller, sender)) = self.poller.take() {
+            poller.spawn(sender);
+        }
         loop {
             // Deliver dead letters first, so that an offset never passes a record that was not forwarded.
             if let Some(letters) = &mut self.dead_letters {
@@ -331,8 +313,8 @@ impl SourceReader for KafkaReader {
                 }
                 return Ok(None);
             }
-            match self.fetched.next().await {
-                Some(fetched) => self.enqueue(fetched?)?,
+            match self.inputs.next().await {
+                Some(input) => self.enqueue(input?)?,
                 None => return Err(Error::Internal("fetching from Kafka has ended too early".to_owned())),
             }
         }
@@ -359,7 +341,7 @@ impl SourceReader for KafkaReader {
         for position in positions {
             let Position { topic, partition, next, .. } = Position::decode(position)?;
             let partition = TopicPartition::new(topic, partition);
-            if self.by_partition.contains_key(&partition) {
+            if self.partitions.contains(&partition) {
                 offsets.insert(partition, next);
             }
         }

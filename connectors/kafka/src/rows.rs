@@ -17,6 +17,7 @@ use crate::{
     columns::{ColumnSource, RecordSchemas},
     confluent::Registry,
     format::SideFormat,
+    log::{Record, Records},
     options::KafkaOptions,
 };
 
@@ -72,6 +73,12 @@ impl FieldDecoder {
         Ok(Self { decoder, registry, wanted })
     }
 
+    /// Returns `None` unless each of `count` records gives one row.
+    fn decode_all(&mut self, bytes: &[&[u8]], count: usize) -> Option<RecordBatch> {
+        let decoded = (bytes.len() == count).then(|| self.decoder.decode(bytes))?.ok()?;
+        (decoded.changes.is_none() && decoded.rows.num_rows() == count).then_some(decoded.rows)
+    }
+
     fn column(&self, rows: &RecordBatch, field: usize) -> Result<ArrayRef> {
         let position = self.wanted.iter().position(|wanted| *wanted == field);
         let position = position.ok_or_else(|| Error::Internal(format!("field {field} was not decoded")))?;
@@ -87,13 +94,13 @@ pub struct SchemaLoader {
 
 impl SchemaLoader {
     /// Waits until the schemas of these records are known, or known not to exist.
-    pub async fn load(&self, records: &[ConsumerRecord]) -> Result<()> {
+    pub async fn load(&self, records: &Records) -> Result<()> {
         if let Some(registry) = &self.key {
-            registry.load(&Vec::from_iter(records.iter().filter_map(|record| record.key.as_deref()))).await?;
+            registry.load(&records.keys()).await?;
         }
         if let Some(registry) = &self.value {
             registry
-                .load(&Vec::from_iter(records.iter().filter_map(|record| record.value.as_deref())))
+                .load(&records.values())
                 .await?;
         }
         Ok(())
@@ -173,12 +180,32 @@ impl RowDecoder {
     /// `upsert-kafka`, where they become deletions.
     pub fn decode(
         &mut self,
-        records: &[ConsumerRecord],
+        records: &Records,
         malformed: &mut Vec<MalformedRecord>,
     ) -> Result<RecordBatch> {
+        if records.is_empty() {
+            return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
+        }
+        match self.decode_all(records) {
+            Some((keys, values)) => self.assemble(records, None, keys.as_ref(), Some(&values)),
+            None => self.decode_selected(records, malformed),
+        }
+    }
+
+    /// Decodes the keys and values in the usual case, in which each record is one inserted row.
+    fn decode_all(&mut self, records: &Records) -> Option<(Option<RecordBatch>, RecordBatch)> {
+        let values = (self.kind != Kind::Changes).then(|| records.values()).filter(|all| all.len() == records.len())?;
+        let keys = match &mut self.key {
+            Some(side) => Some(side.decode_all(&records.keys(), records.len())?),
+            None => None,
+        };
+        Some((keys, self.value.decode_all(&values, records.len())?))
+    }
+
+    fn decode_selected(&mut self, records: &Records, malformed: &mut Vec<MalformedRecord>) -> Result<RecordBatch> {
         let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
             let failure = |failure: record::Malformed| MalformedRecord {
-                record: records[record_indices[failure.record] as usize].clone(),
+                record: records.copy(record_indices[failure.record] as usize),
                 format,
                 reason: failure.reason,
             };
@@ -189,11 +216,8 @@ impl RowDecoder {
         let mut key_rows: Vec<Option<u32>> = vec![None; records.len()];
         let mut keys = None;
         if let Some(side) = &mut self.key {
-            let record_indices = positions(records, |record| record.key.is_some());
-            let bytes: Vec<&[u8]> = record_indices
-                .iter()
-                .filter_map(|position| records[*position as usize].key.as_deref())
-                .collect();
+            let record_indices = positions(records, |record| record.key().is_some());
+            let bytes = records.keys();
             let Salvaged { decoded, origins, malformed: failures } = salvage(side.decoder.as_mut(), &bytes)?;
             for failure in &failures {
                 readable[record_indices[failure.record] as usize] = false;
@@ -207,12 +231,12 @@ impl RowDecoder {
                 keys = Some(decoded.rows);
             }
         }
-        let record_indices = positions(records, |record| record.value.is_some());
+        let record_indices = positions(records, |record| record.value().is_some());
         let record_indices: Vec<u32> =
             record_indices.into_iter().filter(|position| readable[*position as usize]).collect();
         let bytes: Vec<&[u8]> = record_indices
             .iter()
-            .filter_map(|position| records[*position as usize].value.as_deref())
+            .filter_map(|position| records.get(*position as usize).value())
             .collect();
         let Salvaged { decoded, origins, malformed: failures } =
             salvage(self.value.decoder.as_mut(), &bytes)?;
@@ -227,39 +251,40 @@ impl RowDecoder {
             rows.push(record_indices[origin], Some(row as u32), weight);
         }
         if self.kind == Kind::Upserts {
-            for position in positions(records, |record| record.value.is_none() && record.key.is_some()) {
+            for position in positions(records, |record| record.value().is_none() && record.key().is_some()) {
                 if readable[position as usize] {
                     rows.push(position, None, -1);
                 }
             }
             rows.sort();
         }
-        self.assemble(records, &rows, keys.as_ref(), &key_rows, values)
+        let selection = Selection {
+            keys: rows.records.iter().map(|record| key_rows[*record as usize]).collect(),
+            records: rows.records.into(),
+            values: rows.values.into(),
+            weights: rows.weights.into(),
+        };
+        self.assemble(records, Some(&selection), keys.as_ref(), values)
     }
 
-    fn assemble(
-        &self,
-        records: &[ConsumerRecord],
-        rows: &OutputRows,
-        keys: Option<&RecordBatch>,
-        key_rows: &[Option<u32>],
-        values: Option<&RecordBatch>,
-    ) -> Result<RecordBatch> {
-        let failed = |error: arrow::error::ArrowError| Error::Rows(error.into());
-        let records_of = UInt32Array::from(rows.records.clone());
-        let values_of = UInt32Array::from(rows.values.clone());
-        let keys_of: UInt32Array = rows.records.iter().map(|record| key_rows[*record as usize]).collect();
+    /// Without a selection, the decoded columns are used as they are.
+    fn assemble(&self, records: &Records, rows: Option<&Selection>, keys: Option<&RecordBatch>, values: Option<&RecordBatch>) -> Result<RecordBatch> {
+        let count = rows.map_or(records.len(), |rows| rows.records.len());
+        let select = |column: ArrayRef, indices: fn(&Selection) -> &UInt32Array| match rows {
+            Some(rows) => take(&column, indices(rows), None).map_err(|error| Error::Rows(error.into())),
+            None => Ok(column),
+        };
         let mut columns = Vec::with_capacity(self.schema.fields().len());
         for (position, source) in self.sources.iter().enumerate() {
             let field = self.schema.field(position);
-            let nulls = || new_null_array(field.data_type(), rows.records.len());
+            let nulls = || new_null_array(field.data_type(), count);
             let key = |field: usize| match (&self.key, keys) {
-                (Some(side), Some(keys)) => take(&side.column(keys, field)?, &keys_of, None).map_err(failed),
+                (Some(side), Some(keys)) => select(side.column(keys, field)?, |rows| &rows.keys),
                 _ => Ok(nulls()),
             };
             let column = match source {
                 ColumnSource::Metadata(metadata) => {
-                    take(&metadata.column(records, field.data_type())?, &records_of, None).map_err(failed)?
+                    select(metadata.column(records, field.data_type())?, |rows| &rows.records)?
                 }
                 ColumnSource::Key(field) => key(*field)?,
                 ColumnSource::Value(field) => {
@@ -268,7 +293,7 @@ impl RowDecoder {
                         Some((_, field)) => key(*field)?,
                         None => match values {
                             Some(values) => {
-                                take(&self.value.column(values, *field)?, &values_of, None).map_err(failed)?
+                                select(self.value.column(values, *field)?, |rows| &rows.values)?
                             }
                             None => nulls(),
                         },
@@ -279,13 +304,13 @@ impl RowDecoder {
         }
         let mut schema = Arc::clone(&self.schema);
         if self.kind != Kind::Rows {
-            columns.push(Arc::new(Int64Array::from(rows.weights.clone())));
+            columns.push(Arc::new(rows.map_or_else(|| Int64Array::from_value(1, count), |rows| rows.weights.clone())));
         }
         if self.kind == Kind::Upserts {
             // A deletion has only its key, so its other columns are NULL even if declared NOT NULL.
             schema = Arc::new(nullable_except_key(&schema, &self.key_columns));
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(rows.records.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(count));
         RecordBatch::try_new_with_options(schema, columns, &options).map_err(|error| {
             Error::Invalid(format!(
                 "a record has no value for a NOT NULL column: {}",
@@ -304,8 +329,16 @@ fn nullable_except_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
     Schema::new(fields.collect::<Vec<_>>())
 }
 
-fn positions(records: &[ConsumerRecord], wanted: impl Fn(&ConsumerRecord) -> bool) -> Vec<u32> {
-    (0..records.len() as u32).filter(|position| wanted(&records[*position as usize])).collect()
+fn positions(records: &Records, wanted: impl Fn(Record<'_>) -> bool) -> Vec<u32> {
+    (0..records.len() as u32).filter(|position| wanted(records.get(*position as usize))).collect()
+}
+
+/// The finished [`OutputRows`], with the index of each row's decoded key.
+struct Selection {
+    records: UInt32Array,
+    keys: UInt32Array,
+    values: UInt32Array,
+    weights: Int64Array,
 }
 
 /// For each output row: its record's index, its decoded value's index (`None` for a tombstone) and its

@@ -1,0 +1,68 @@
+//! Divides the poller's responses into groups of records, each of which the reader decodes into one batch.
+
+use std::collections::VecDeque;
+
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
+use thalweg_connector_core::error::Result;
+use tokio::sync::mpsc;
+
+use crate::{
+    log::{Decompressor, FetchedLog, Records},
+    offsets::Range,
+    poller::Fetched,
+    rows::SchemaLoader,
+};
+
+/// What the reader handles next. A lag is the number of offsets that follow, in all partitions.
+pub enum Input {
+    Discovered(Vec<Range>),
+    Lag(Option<u64>),
+    /// `next` is the offset after the records, and after any markers or aborted records that follow them.
+    Group { split: usize, records: Records, next: i64, lag: Option<u64> },
+}
+
+struct Groups {
+    responses: mpsc::Receiver<Result<Fetched>>,
+    loader: SchemaLoader,
+    records_max: usize,
+    decompressor: Decompressor,
+    logs: VecDeque<(usize, FetchedLog)>,
+    /// The offsets after `logs`.
+    lag: Option<u64>,
+}
+
+/// Yields each group once the schemas of its records are loaded. A stream keeps its place when a barrier cancels
+/// the wait, so a slow registry holds up no checkpoint and is not asked anew after each.
+pub fn of(responses: mpsc::Receiver<Result<Fetched>>, loader: SchemaLoader, records_max: usize) -> BoxStream<'static, Result<Input>> {
+    let decompressor = Decompressor::default();
+    let groups = Groups { responses, loader, records_max, decompressor, logs: VecDeque::new(), lag: None };
+    stream::try_unfold(groups, |mut groups| async move { Ok(groups.next().await?.map(|input| (input, groups))) }).boxed()
+}
+
+impl Groups {
+    async fn next(&mut self) -> Result<Option<Input>> {
+        if self.logs.is_empty() {
+            match self.responses.recv().await.transpose()? {
+                None => return Ok(None),
+                Some(Fetched::Discovered(ranges)) => return Ok(Some(Input::Discovered(ranges))),
+                Some(Fetched::Logs { logs, lag }) => {
+                    self.logs = logs.into();
+                    self.lag = lag;
+                }
+            }
+        }
+        let Some((split, mut log)) = self.logs.pop_front() else { return Ok(Some(Input::Lag(self.lag))) };
+        let records = log.take(self.records_max, &mut self.decompressor)?;
+        let next = log.offsets.start;
+        if !log.offsets.is_empty() {
+            // The partitions take turns, so that none becomes idle or holds back the watermark.
+            self.logs.push_back((split, log));
+        }
+        self.loader.load(&records).await?;
+        let lag = self.lag.map(|lag| self.logs.iter().map(|(_, log)| log.offsets_left()).fold(lag, u64::saturating_add));
+        Ok(Some(Input::Group { split, records, next, lag }))
+    }
+}

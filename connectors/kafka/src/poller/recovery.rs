@@ -1,0 +1,112 @@
+//! What the poller does about failed requests, offsets that are out of range, and truncated logs.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use krafka::{
+    __private::kafka_metadata,
+    KrafkaError,
+    admin::OffsetSpec,
+    consumer::{AutoOffsetReset, TopicPartition},
+    error::ErrorCode,
+};
+use thalweg_connector_core::error::Result;
+use tokio::time::{sleep, timeout};
+
+use super::{Completed, Poller};
+use crate::{
+    client::{RETRY_DELAY, failed, is_missing},
+    offsets, topics,
+};
+
+/// How long to retry an error that is not known to pass. A broker that is starting may refuse a valid login.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Poller {
+    /// Handles the error with which a broker has answered for one partition.
+    pub(super) async fn handle_refusal(&mut self, number: usize, code: ErrorCode) -> Result<()> {
+        let partition = &self.partitions[number];
+        let id = &*partition.id;
+        // A follower may only be behind its leader.
+        if code != ErrorCode::OffsetOutOfRange || partition.replica.is_some() {
+            let reason = format!("Fetch was refused for partition {} of topic `{}`", id.partition, id.topic);
+            return self.retry_or_fail(vec![number], KrafkaError::broker(code, reason)).await;
+        }
+        let spec = match self.client.properties.offset_reset() {
+            Some(AutoOffsetReset::Earliest) => OffsetSpec::Earliest,
+            Some(_) => OffsetSpec::Latest,
+            None => return Err(offsets::out_of_range(&id.topic, id.partition, partition.next)),
+        };
+        let found = offsets::list_offsets(&self.client, std::slice::from_ref(id), spec).await?;
+        let offset = *found.get(id).ok_or_else(|| offsets::unknown_offset(id))?;
+        self.reset(number, offset);
+        Ok(())
+    }
+
+    /// Accepts a new leader, in whose log the last fetched epoch ends at `end`.
+    pub(super) fn handle_validation(&mut self, number: usize, leader_epoch: i32, end: Option<i64>) -> Result<()> {
+        let partition = &mut self.partitions[number];
+        partition.is_busy = false;
+        partition.leader_epoch = Some(leader_epoch);
+        let Some(end) = end.filter(|end| *end < partition.next) else { return Ok(()) };
+        if self.client.properties.offset_reset().is_none() {
+            return Err(offsets::out_of_range(&partition.id.topic, partition.id.partition, partition.next));
+        }
+        self.reset(number, end);
+        Ok(())
+    }
+
+    fn reset(&mut self, number: usize, offset: i64) {
+        let TopicPartition { topic, partition, .. } = &*self.partitions[number].id;
+        tracing::warn!(
+            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {offset}, as \
+             `properties.auto.offset.reset` asks",
+            self.partitions[number].next
+        );
+        self.logs.push((number, self.partitions[number].seek(offset)));
+    }
+
+    /// Looks for the partitions' leaders again. Fails if no partition has had records for the API timeout.
+    pub(super) async fn retry_or_fail(&mut self, numbers: Vec<usize>, error: KrafkaError) -> Result<()> {
+        let mut limit = self.client.properties.api_timeout();
+        if !error.is_retriable() && !is_missing(&error) {
+            limit = limit.min(REFUSAL_TIMEOUT);
+        }
+        if numbers.iter().any(|number| !self.partitions[*number].is_failing) {
+            tracing::warn!(%error, "retrying a read from Kafka");
+        } else if self.healthy_at.elapsed() >= limit {
+            if is_missing(&error) {
+                topics::partitions(&self.client, &self.options.topics).await?;
+            }
+            return Err(failed("read from", &self.client.servers, error));
+        }
+        self.refresh_metadata(numbers.clone());
+        for number in numbers {
+            self.partitions[number].is_failing = true;
+            self.partitions[number].replica = None;
+        }
+        Ok(())
+    }
+
+    /// Keeps the partitions busy until their metadata is new. Only a repeated failure adds a delay.
+    pub(super) fn refresh_metadata(&mut self, numbers: Vec<usize>) {
+        let mut topics = BTreeSet::new();
+        let mut is_repeated = false;
+        for number in &numbers {
+            let partition = &mut self.partitions[*number];
+            partition.is_busy = true;
+            is_repeated |= partition.is_failing;
+            topics.insert(partition.id.topic.clone());
+        }
+        let kafka = self.client.kafka.clone();
+        let limit = self.client.properties.api_timeout();
+        self.running.push(Box::pin(async move {
+            if is_repeated {
+                sleep(RETRY_DELAY).await;
+            }
+            let topics = Vec::from_iter(topics.iter().map(String::as_str));
+            // If this fails, so does the next request, which reports it.
+            let _ = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
+            Completed::MetadataRefresh { numbers }
+        }));
+    }
+}
