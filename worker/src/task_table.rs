@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use datafusion::{
     execution::{TaskContext, runtime_env::RuntimeEnv},
     prelude::SessionContext,
@@ -91,6 +90,13 @@ struct Job {
     leftovers: Leftovers,
 }
 
+impl Drop for Job {
+    fn drop(&mut self) {
+        // Otherwise a compute thread might drop them last, and a process that exits does not wait for those.
+        self.functions.close();
+    }
+}
+
 impl Task for TaskAttempt {
     fn descriptor(&self) -> &TaskDescriptor {
         &self.descriptor
@@ -151,7 +157,6 @@ impl TaskTable {
         state.impersonates = false;
         state.cached_context = None;
         self.leader.connect(leader);
-        self.tokens.repeat_requests();
         state.attempts.ended_since(registered)
     }
 
@@ -159,11 +164,6 @@ impl TaskTable {
     pub fn impersonate(&self) {
         self.connectors.impersonate(self.tokens.clone());
         self.state.lock().impersonates = true;
-    }
-
-    /// Passes on the leader's answer to a request for a delegation token.
-    pub fn token_arrived(&self, request: u64, sealed: Result<Bytes, Failure>) {
-        self.tokens.answered(request, sealed);
     }
 
     /// Returns the final states of all ended attempts, for a registration.
@@ -407,6 +407,17 @@ impl TaskTable {
         if tokio::time::timeout(timeout, self.tracker.wait()).await.is_err() {
             tracing::warn!("tasks did not stop within {} s", timeout.as_secs());
         }
+    }
+
+    /// Cancels all tasks, and closes their jobs' functions on this thread.
+    pub(crate) fn close(&self) {
+        let mut state = self.state.lock();
+        let jobs = std::mem::take(&mut state.jobs);
+        for job in jobs.keys() {
+            state.attempts.forget(*job);
+        }
+        drop(state);
+        drop(jobs);
     }
 
     /// Describes the running tasks for a registration.
