@@ -11,7 +11,7 @@ pub use thalweg_connectors::{
     lookup::{KEYED_OPTIONS, KeyedSource},
     options::{DeclaredOptions, OptionSpec, TableOptions, ValueType, check as check_options, option},
     register,
-    source::{OpenReader, OpenScan, SourceEvent, SourceReader, SplitPosition},
+    source::{FetchInterval, OpenReader, OpenScan, SourceEvent, SourceReader, SplitPosition},
     writer::{CommitOutcome, OpenWriter, SinkOutcome, SinkWriter},
 };
 pub use thalweg_database::{

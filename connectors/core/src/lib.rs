@@ -20,6 +20,7 @@ pub mod checkpoint_storage;
 pub mod locked_dir;
 pub mod user_code;
 pub mod provider;
+mod fetch_interval;
 pub mod source;
 pub mod lookup;
 pub mod writer;

@@ -236,8 +236,12 @@ impl Connectors for ConnectorRegistry {
         self.source(table).is_ok_and(|source| source.generator().is_endless_by_default)
     }
 
-    fn steady_columns(&self, table: &TableDescriptor) -> &'static [&'static str] {
-        self.source(table).map(|source| source.generator().steady_columns).unwrap_or_default()
+    fn flush_delay(&self, table: &TableDescriptor) -> Duration {
+        self.sink(table).map_or(Duration::ZERO, |sink| sink.flush_delay(table))
+    }
+
+    fn legacy_pushdown_columns(&self, table: &TableDescriptor) -> &'static [&'static str] {
+        self.source(table).map(|source| source.generator().legacy_pushdown_columns).unwrap_or_default()
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {

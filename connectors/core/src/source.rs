@@ -18,6 +18,7 @@ use thalweg_graph::source::Split;
 use thalweg_plan::exec::ConnectorScan;
 
 use crate::error::Result;
+pub use crate::fetch_interval::FetchInterval;
 
 /// The arguments for opening a scan.
 pub struct OpenScan<'a> {
@@ -86,6 +87,16 @@ pub trait SourceReader: Send {
     /// Called before the first event, with the time between the job's checkpoints, if it takes any.
     fn start(&mut self, _checkpoint_interval: Option<Duration>) -> Result<()> {
         Ok(())
+    }
+
+    /// Called before the first event if the job prefers fuller batches. Whenever the reader has caught up, it
+    /// should then read nothing until [`FetchInterval::next_fetch`].
+    fn set_fetch_interval(&mut self, _interval: FetchInterval) {}
+
+    /// Returns whether the reader has emitted all rows that it knows of. With a fetch interval, the task then
+    /// flushes its output, so that these rows do not wait twice.
+    fn has_caught_up(&self) -> bool {
+        false
     }
 
     /// Waits for the next event, or returns `None` at the end of the input. Must be cancel safe.

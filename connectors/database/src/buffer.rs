@@ -52,6 +52,13 @@ pub struct FlushOptions {
     pub retry_delay: Duration,
 }
 
+impl FlushOptions {
+    /// Returns how long a row may stay buffered between checkpoints.
+    pub fn delay(&self) -> Duration {
+        if self.max_rows <= 1 { Duration::ZERO } else { self.interval.unwrap_or(Duration::MAX) }
+    }
+}
+
 impl Default for FlushOptions {
     fn default() -> Self {
         Self {

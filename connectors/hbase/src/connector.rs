@@ -1,6 +1,6 @@
 //! Implements [`Connector`] for HBase tables.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
@@ -113,6 +113,10 @@ impl TableLookup for HBaseConnector {
 impl TableSink for HBaseConnector {
     fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
         SinkGuarantees::IMMEDIATE
+    }
+
+    fn flush_delay(&self, table: &TableDescriptor) -> Duration {
+        options::flush(table).delay()
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Implements [`Connector`] for `jdbc` tables.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
@@ -156,6 +156,10 @@ impl TableSink for JdbcConnector {
         } else {
             SinkGuarantees::IMMEDIATE
         }
+    }
+
+    fn flush_delay(&self, table: &TableDescriptor) -> Duration {
+        JdbcOptions::of(table).map_or(Duration::ZERO, |options| options.flush.delay())
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {

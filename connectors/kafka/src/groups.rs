@@ -21,7 +21,12 @@ pub enum Input {
     Discovered(Vec<Range>),
     Lag(Option<u64>),
     /// `next` is the offset after the records, and after any markers or aborted records that follow them.
-    Group { split: usize, records: Records, next: i64, lag: Option<u64> },
+    Group {
+        split: usize,
+        records: Records,
+        next: i64,
+        lag: Option<u64>,
+    },
 }
 
 struct Groups {
@@ -36,10 +41,18 @@ struct Groups {
 
 /// Yields each group once the schemas of its records are loaded. A stream keeps its place when a barrier cancels
 /// the wait, so a slow registry holds up no checkpoint and is not asked anew after each.
-pub fn of(responses: mpsc::Receiver<Result<Fetched>>, loader: SchemaLoader, records_max: usize) -> BoxStream<'static, Result<Input>> {
+pub fn of(
+    responses: mpsc::Receiver<Result<Fetched>>,
+    loader: SchemaLoader,
+    records_max: usize,
+) -> BoxStream<'static, Result<Input>> {
     let decompressor = Decompressor::default();
     let groups = Groups { responses, loader, records_max, decompressor, logs: VecDeque::new(), lag: None };
-    stream::try_unfold(groups, |mut groups| async move { Ok(groups.next().await?.map(|input| (input, groups))) }).boxed()
+    stream::try_unfold(
+        groups,
+        |mut groups| async move { Ok(groups.next().await?.map(|input| (input, groups))) },
+    )
+    .boxed()
 }
 
 impl Groups {
@@ -62,7 +75,9 @@ impl Groups {
             self.logs.push_back((split, log));
         }
         self.loader.load(&records).await?;
-        let lag = self.lag.map(|lag| self.logs.iter().map(|(_, log)| log.offsets_left()).fold(lag, u64::saturating_add));
+        let lag = self
+            .lag
+            .map(|lag| self.logs.iter().map(|(_, log)| log.offsets_left()).fold(lag, u64::saturating_add));
         Ok(Some(Input::Group { split, records, next, lag }))
     }
 }

@@ -88,18 +88,16 @@ impl Metadata {
             Metadata::LeaderEpoch => {
                 Arc::new(records.iter().map(Record::leader_epoch).collect::<Int32Array>())
             }
-            Metadata::Offset => {
-                Arc::new(Int64Array::from_iter_values(records.iter().map(Record::offset)))
-            }
+            Metadata::Offset => Arc::new(Int64Array::from_iter_values(records.iter().map(Record::offset))),
             Metadata::Timestamp => {
                 let times = records.iter().map(Record::timestamp_ms);
                 Arc::new(TimestampMillisecondArray::from_iter_values(times).with_timezone("UTC"))
             }
             Metadata::TimestampType => {
                 let kind = |record: Record<'_>| match (record.timestamp_ms(), record.leader_epoch()) {
-_ if record.has_append_time() => "LogAppendTime",
-(NO_TIMESTAMP, None) => "NoTimestampType",
-_ => "CreateTime",
+                    _ if record.has_append_time() => "LogAppendTime",
+                    (NO_TIMESTAMP, None) => "NoTimestampType",
+                    _ => "CreateTime",
                 };
                 Arc::new(StringViewArray::from_iter_values(records.iter().map(kind)))
             }
@@ -120,8 +118,8 @@ fn headers<'a>(records: impl Iterator<Item = Record<'a>>) -> ArrayRef {
         .with_keys_field(Field::new("key", DataType::Utf8View, false));
     let mut headers = Vec::new();
     for record in records {
-headers.clear();
-headers.extend(record.headers());
+        headers.clear();
+        headers.extend(record.headers());
         for (position, (name, value)) in headers.iter().enumerate() {
             if headers[position + 1..].iter().any(|(later, _)| later == name) {
                 continue;

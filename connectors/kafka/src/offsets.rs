@@ -157,7 +157,11 @@ async fn resolve(
 }
 
 /// Lists offsets with the table's isolation level.
-pub async fn list_offsets(client: &Client, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Offsets> {
+pub async fn list_offsets(
+    client: &Client,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> Result<Offsets> {
     list_offsets_with_isolation(client, partitions, spec, client.properties.reads_committed()).await
 }
 

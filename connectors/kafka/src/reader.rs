@@ -4,10 +4,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use futures::{
-    StreamExt as _,
-    stream::BoxStream,
-};
+use futures::{StreamExt as _, stream::BoxStream};
 use krafka::consumer::TopicPartition;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
@@ -169,13 +166,14 @@ impl KafkaReader {
         };
         let poller = Poller::new(client.clone(), options.clone(), subtask, &ranges);
         let (sender, responses) = mpsc::channel(1);
-        let records_max = client.properties.size("max.poll.records").map_or(batch_rows, |max| batch_rows.min(max as usize));
+        let records_max =
+            client.properties.size("max.poll.records").map_or(batch_rows, |max| batch_rows.min(max as usize));
         let mut reader = Self {
             auto_commit: AutoCommit::start(&client, &options, table),
             client,
             options,
             poller: Some((poller, sender)),
-inputs: groups::of(responses, rows.schema_loader(), records_max.max(1)),
+            inputs: groups::of(responses, rows.schema_loader(), records_max.max(1)),
             rows,
             splits: Vec::new(),
             partitions: HashSet::new(),

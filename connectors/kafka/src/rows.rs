@@ -99,9 +99,7 @@ impl SchemaLoader {
             registry.load(&records.keys()).await?;
         }
         if let Some(registry) = &self.value {
-            registry
-                .load(&records.values())
-                .await?;
+            registry.load(&records.values()).await?;
         }
         Ok(())
     }
@@ -178,11 +176,7 @@ impl RowDecoder {
 
     /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
     /// `upsert-kafka`, where they become deletions.
-    pub fn decode(
-        &mut self,
-        records: &Records,
-        malformed: &mut Vec<MalformedRecord>,
-    ) -> Result<RecordBatch> {
+    pub fn decode(&mut self, records: &Records, malformed: &mut Vec<MalformedRecord>) -> Result<RecordBatch> {
         if records.is_empty() {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
         }
@@ -194,7 +188,9 @@ impl RowDecoder {
 
     /// Decodes the keys and values in the usual case, in which each record is one inserted row.
     fn decode_all(&mut self, records: &Records) -> Option<(Option<RecordBatch>, RecordBatch)> {
-        let values = (self.kind != Kind::Changes).then(|| records.values()).filter(|all| all.len() == records.len())?;
+        let values = (self.kind != Kind::Changes)
+            .then(|| records.values())
+            .filter(|all| all.len() == records.len())?;
         let keys = match &mut self.key {
             Some(side) => Some(side.decode_all(&records.keys(), records.len())?),
             None => None,
@@ -202,7 +198,11 @@ impl RowDecoder {
         Some((keys, self.value.decode_all(&values, records.len())?))
     }
 
-    fn decode_selected(&mut self, records: &Records, malformed: &mut Vec<MalformedRecord>) -> Result<RecordBatch> {
+    fn decode_selected(
+        &mut self,
+        records: &Records,
+        malformed: &mut Vec<MalformedRecord>,
+    ) -> Result<RecordBatch> {
         let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
             let failure = |failure: record::Malformed| MalformedRecord {
                 record: records.copy(record_indices[failure.record] as usize),
@@ -234,10 +234,8 @@ impl RowDecoder {
         let record_indices = positions(records, |record| record.value().is_some());
         let record_indices: Vec<u32> =
             record_indices.into_iter().filter(|position| readable[*position as usize]).collect();
-        let bytes: Vec<&[u8]> = record_indices
-            .iter()
-            .filter_map(|position| records.get(*position as usize).value())
-            .collect();
+        let bytes: Vec<&[u8]> =
+            record_indices.iter().filter_map(|position| records.get(*position as usize).value()).collect();
         let Salvaged { decoded, origins, malformed: failures } =
             salvage(self.value.decoder.as_mut(), &bytes)?;
         malformed.extend(to_malformed(self.value.decoder.format(), failures, &record_indices));
@@ -268,7 +266,13 @@ impl RowDecoder {
     }
 
     /// Without a selection, the decoded columns are used as they are.
-    fn assemble(&self, records: &Records, rows: Option<&Selection>, keys: Option<&RecordBatch>, values: Option<&RecordBatch>) -> Result<RecordBatch> {
+    fn assemble(
+        &self,
+        records: &Records,
+        rows: Option<&Selection>,
+        keys: Option<&RecordBatch>,
+        values: Option<&RecordBatch>,
+    ) -> Result<RecordBatch> {
         let count = rows.map_or(records.len(), |rows| rows.records.len());
         let select = |column: ArrayRef, indices: fn(&Selection) -> &UInt32Array| match rows {
             Some(rows) => take(&column, indices(rows), None).map_err(|error| Error::Rows(error.into())),
@@ -292,9 +296,7 @@ impl RowDecoder {
                         // Read key columns from the key, because a tombstone has no value.
                         Some((_, field)) => key(*field)?,
                         None => match values {
-                            Some(values) => {
-                                select(self.value.column(values, *field)?, |rows| &rows.values)?
-                            }
+                            Some(values) => select(self.value.column(values, *field)?, |rows| &rows.values)?,
                             None => nulls(),
                         },
                     }
@@ -304,7 +306,9 @@ impl RowDecoder {
         }
         let mut schema = Arc::clone(&self.schema);
         if self.kind != Kind::Rows {
-            columns.push(Arc::new(rows.map_or_else(|| Int64Array::from_value(1, count), |rows| rows.weights.clone())));
+            columns.push(Arc::new(
+                rows.map_or_else(|| Int64Array::from_value(1, count), |rows| rows.weights.clone()),
+            ));
         }
         if self.kind == Kind::Upserts {
             // A deletion has only its key, so its other columns are NULL even if declared NOT NULL.

@@ -1,6 +1,6 @@
 //! Implements [`Connector`] for `mongodb` tables.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
@@ -155,6 +155,10 @@ impl TableSink for MongoDbConnector {
             true => SinkGuarantees::STAGED,
             false => SinkGuarantees::IMMEDIATE,
         }
+    }
+
+    fn flush_delay(&self, table: &TableDescriptor) -> Duration {
+        MongoDbOptions::of(table).map_or(Duration::ZERO, |options| options.flush.delay())
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {

@@ -19,6 +19,7 @@ pub mod options;
 pub mod parameters;
 pub mod checkpoint;
 pub mod replay;
+pub mod fetch_interval;
 pub mod source;
 pub mod exchange;
 pub mod job_graph;

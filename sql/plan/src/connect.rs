@@ -4,7 +4,7 @@
 //! `thalweg-connectors` implements it. A session is given an implementation, so this crate does no
 //! I/O itself.
 
-use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
+use std::{collections::BTreeMap, fmt::Debug, sync::Arc, time::Duration};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
@@ -86,11 +86,13 @@ pub trait Connectors: Debug + Send + Sync {
         false
     }
 
-    /// Returns the columns in which every value keeps recurring in every split.
-    ///
-    /// Filters on these columns may run before watermark generation. Any other filter could stall the
-    /// watermark for as long as no row passes it.
-    fn steady_columns(&self, _table: &TableDescriptor) -> &'static [&'static str] {
+    /// Returns how long a sink that does not stage its output may buffer rows between checkpoints.
+    fn flush_delay(&self, _table: &TableDescriptor) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns the columns whose filters a legacy plan runs before watermark generation.
+    fn legacy_pushdown_columns(&self, _table: &TableDescriptor) -> &'static [&'static str] {
         &[]
     }
 

@@ -263,13 +263,12 @@ impl Binder<'_> {
         let expression = self.expression(&watermark.column, &watermark.expression, input.schema())?;
         let time = input.schema().qualified_field_with_unqualified_name(&watermark.column);
         let time = time?.into();
-        // Filters on these columns cannot stall the watermark, so they may run before it is generated.
-        let steady =
-            self.connectors.steady_columns(table).iter().map(|column| (*column).to_owned()).collect();
+        let pushdown_columns =
+            if self.has_legacy_plan() { self.connectors.legacy_pushdown_columns(table) } else { &[] };
         let options = WatermarkOptions::of(&table.options).map_err(|why| {
             PlanError::new(SqlErrorCode::InvalidOption, format!("table `{}`: {why}", table.path))
         })?;
-        let node = WatermarkNode { time, expression, steady, options, input };
+        let node = WatermarkNode { time, expression, pushdown_columns, options, input };
         Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
     }
 

@@ -31,7 +31,7 @@ mod stream_report;
 mod streaming;
 mod volatile_operands;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use datafusion::{
     execution::SessionState,
@@ -46,6 +46,7 @@ use thalweg_graph::{
     VertexId, VertexOutput,
     adaptivity::Adaptivity,
     exchange::ExchangeKind,
+    fetch_interval::record_sink_delay,
     options::{self, InvalidValue, MemorySize, ShuffleMode},
     sql_error::{Position, SqlErrorCode},
     table::{Column, SinkDescriptor},
@@ -165,6 +166,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
                 retention::keep_newest_checkpoint(&mut job_options, table)?;
             }
             replay::of(&tables, &sinks, request.connectors).record(&mut job_options);
+            record_sink_delay(&mut job_options, sink_delay(&vertices, request.connectors));
             (vertices, edges, meanings)
         }
     };
@@ -191,6 +193,18 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         claims::assign(&mut graph, &claims::Stored::new())?;
     }
     Ok(graph)
+}
+
+/// Returns how long the promptest of a stream's outputs may keep rows from their readers between checkpoints.
+fn sink_delay(vertices: &[JobVertex], connectors: &dyn Connectors) -> Duration {
+    let delays = vertices.iter().map(|vertex| match &vertex.output {
+        VertexOutput::LiveResult => Duration::ZERO,
+        VertexOutput::Sink(sink) if !connectors.sink_guarantees(sink).is_some_and(|it| it.is_staged()) => {
+            connectors.flush_delay(&sink.table)
+        }
+        VertexOutput::Sink(_) | VertexOutput::Result | VertexOutput::Edges => Duration::MAX,
+    });
+    delays.min().unwrap_or_default()
 }
 
 /// Plans a stream. The readers of a view may need different operators for it, such as a deduplication that only

@@ -27,8 +27,10 @@ use thalweg_connector_core::{
     source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
-    CheckpointId, EdgeId, FailureKind, TaskDescriptor,
+    CheckpointId, EdgeId, FailureKind, TaskDescriptor, VertexOutput,
     checkpoint::{Barrier, Manifest, SubtaskSnapshot},
+    exchange::Partitioning,
+    fetch_interval,
     options::{self, Key, Value},
     task::TaskSplits,
 };
@@ -375,7 +377,8 @@ impl InputOpener<'_> {
         if let Some(mut reader) = self.connector_reader(&plan, batch_rows, restored).await? {
             let interval: Duration = option(self.descriptor, &options::CHECKPOINT_INTERVAL)?;
             reader.start((!interval.is_zero()).then_some(interval))?;
-            return Ok(SourceInput::new(uid.to_owned(), reader, barriers, timing, None, counters));
+            let source = SourceInput::new(uid.to_owned(), reader, barriers, timing, None, counters);
+            return Ok(source.with_fetch_interval(self.fetch_interval()?));
         }
         let splits = self.planned_splits(&plan).map_err(rejected)?;
         // A finished source reads nothing more, however its files are divided.
@@ -388,6 +391,13 @@ impl InputOpener<'_> {
         let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy, files)?;
         let plan = Some((whole, self.context));
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
+    }
+
+    fn fetch_interval(&self) -> Result<Duration, TaskError> {
+        let is_shuffled = *self.descriptor.output == VertexOutput::Edges
+            && self.descriptor.outputs.iter().all(|edge| !matches!(edge.partitioning, Partitioning::Forward));
+        let interval = fetch_interval::of(&self.descriptor.options, is_shuffled);
+        interval.map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))
     }
 
     /// Returns the loss policy of the scanned table, unless its splits always have the same rows.

@@ -104,6 +104,12 @@ impl StreamingTask {
             if self.chain.is_over() {
                 return self.finish(&mut out, output, counters).await;
             }
+            // These rows have already waited for their fetch.
+            if output.holds_back()
+                && matches!(&self.input, TaskInput::Source(source) if source.awaits_fetch())
+            {
+                output.flush().await?;
+            }
             buffered_since = output.holds_back().then(|| buffered_since.unwrap_or_else(time::Instant::now));
             let flush_at = buffered_since.map(|since| since + buffer_timeout);
             let wake_at = self.chain.wake_at_ms().map(instant_of);

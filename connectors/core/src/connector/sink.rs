@@ -1,5 +1,7 @@
 //! The part of a connector that writes rows in tasks.
 
+use std::time::Duration;
+
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
 use datafusion::config::ConfigOptions;
@@ -27,6 +29,11 @@ pub trait TableSink: Send + Sync {
         let declared = self.sink_guarantees(sink);
         let upserts = || matches!(self.sink_changes(&sink.table), Ok(ChangelogMode::Upsert));
         if declared == SinkGuarantees::IMMEDIATE && upserts() { SinkGuarantees::LEASED } else { declared }
+    }
+
+    /// Returns how long a writer that does not stage its output may buffer rows between checkpoints.
+    fn flush_delay(&self, _table: &TableDescriptor) -> Duration {
+        Duration::ZERO
     }
 
     /// Checks that a valid table supports the requested write for rows of `schema`.

@@ -94,9 +94,8 @@ pub trait TableSource: Send + Sync {
 pub struct GeneratedRows {
     /// Whether only an option makes the table end.
     pub is_endless_by_default: bool,
-    /// The columns in which every value keeps recurring in every split. Filters on these columns may run before
-    /// watermark generation.
-    pub steady_columns: &'static [&'static str],
+    /// The columns whose filters a legacy plan runs before watermark generation.
+    pub legacy_pushdown_columns: &'static [&'static str],
 }
 
 pub(crate) fn write_only(table: &TableDescriptor) -> Error {

@@ -141,7 +141,7 @@ impl TableSource for Adapter {
     fn generator(&self) -> GeneratedRows {
         GeneratedRows {
             is_endless_by_default: self.0.is_generator(),
-            steady_columns: self.0.steady_columns(),
+            legacy_pushdown_columns: self.0.steady_columns(),
         }
     }
 

@@ -153,8 +153,8 @@ pub trait Connector: Debug + Send + Sync {
         Ok(ChangelogMode::Append)
     }
 
-    /// Returns the columns in which every value keeps recurring in every split. Filters on these columns may
-    /// run before watermark generation.
+    /// Returns the columns in which every value keeps recurring in every split. Filters on these columns
+    /// run before watermark generation only with `table.exec.legacy-plan`.
     fn steady_columns(&self) -> &'static [&'static str] {
         &[]
     }

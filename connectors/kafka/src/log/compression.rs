@@ -30,7 +30,9 @@ impl Decompressor {
             return Some(value);
         }
         let mut plain = Vec::with_capacity((value.len() * 4).min(BYTES_MAX));
-        let mut read = |decoder: &mut dyn Read| decoder.take(BYTES_MAX as u64 + 1).read_to_end(&mut plain).ok().map(drop);
+        let mut read = |decoder: &mut dyn Read| {
+            decoder.take(BYTES_MAX as u64 + 1).read_to_end(&mut plain).ok().map(drop)
+        };
         match codec {
             Compression::Gzip => read(&mut MultiGzDecoder::new(&value[..]))?,
             Compression::Snappy => snappy(&value, &mut plain)?,

@@ -41,7 +41,10 @@ pub fn end_of(log: &[u8]) -> Option<(i64, Option<i32>)> {
         return Some((last.get_i64().checked_add(1)?, None));
     }
     let header = RecordBatchHeader::peek(last).ok()?;
-    Some((header.last_offset().checked_add(1)?, Some(header.partition_leader_epoch).filter(|epoch| *epoch >= 0)))
+    Some((
+        header.last_offset().checked_add(1)?,
+        Some(header.partition_leader_epoch).filter(|epoch| *epoch >= 0),
+    ))
 }
 
 /// A record batch, or a message, which holds further messages if it is compressed.
@@ -64,8 +67,8 @@ impl Entry {
             return None;
         }
         bytes.advance(RecordBatchHeader::SIZE);
-        let append_time_ms =
-            (header.attributes.timestamp_type == TimestampType::LogAppendTime).then_some(header.max_timestamp);
+        let append_time_ms = (header.attributes.timestamp_type == TimestampType::LogAppendTime)
+            .then_some(header.max_timestamp);
         let entry = Self {
             batch: Batch { bytes, leader_epoch: Some(header.partition_leader_epoch), append_time_ms },
             position: 0,
@@ -110,7 +113,9 @@ impl Entry {
         let bytes = &self.batch.bytes;
         let mut location = match self.base_timestamp_ms {
             Some(base_ms) => record(bytes, self.position, batch, base_ms)?,
-            None => message(bytes, self.position, batch).filter(|(attributes, _)| attributes & CODEC_MASK == 0)?.1,
+            None => {
+                message(bytes, self.position, batch).filter(|(attributes, _)| attributes & CODEC_MASK == 0)?.1
+            }
         };
         location.offset = location.offset.checked_add(self.base_offset)?;
         self.position = location.end as usize;

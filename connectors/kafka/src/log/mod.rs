@@ -52,7 +52,15 @@ impl FetchedLog {
         mut aborted: Vec<AbortedTransaction>,
     ) -> Self {
         aborted.sort_unstable_by_key(|transaction| Reverse(transaction.first_offset));
-        Self { partition, offsets, bytes, current: None, aborted, aborting: HashSet::new(), is_damaged: false }
+        Self {
+            partition,
+            offsets,
+            bytes,
+            current: None,
+            aborted,
+            aborting: HashSet::new(),
+            is_damaged: false,
+        }
     }
 
     /// Takes the next group of at most `count` records. Those before a damaged entry come before its error.

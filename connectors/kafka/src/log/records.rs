@@ -133,7 +133,13 @@ impl Records {
         let record = self.get(index);
         let owned = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
         let TopicPartition { topic, partition, .. } = &*self.partition;
-        let mut copy = ConsumerRecord::new(topic.as_str(), *partition, record.offset(), owned(record.key()), owned(record.value()));
+        let mut copy = ConsumerRecord::new(
+            topic.as_str(),
+            *partition,
+            record.offset(),
+            owned(record.key()),
+            owned(record.value()),
+        );
         copy.headers = record.headers().map(|(name, value)| (name.into_owned(), owned(value))).collect();
         copy
     }

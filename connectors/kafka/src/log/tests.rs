@@ -47,7 +47,8 @@ fn encoded(batches: &[RecordBatch]) -> Vec<u8> {
 }
 
 fn open(offsets: Range<i64>, bytes: &[u8], aborted: &[(i64, i64)]) -> FetchedLog {
-    let aborted = aborted.iter().map(|&(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset });
+    let aborted =
+        aborted.iter().map(|&(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset });
     FetchedLog::new(Arc::new(TopicPartition::new("t", 0)), offsets, bytes.to_vec().into(), aborted.collect())
 }
 
@@ -77,7 +78,10 @@ fn compacted_inner_messages_get_their_offsets_and_times() {
         [(SNAPPY, [(12, 20), (15, 50)]), (SNAPPY | LOG_APPEND_TIME, [(12, 150), (15, 150)])]
     {
         let records = take(&mut open(11..16, &message(15, attributes, &value), &[]));
-        assert_eq!(Vec::from_iter(records.iter().map(|record| (record.offset(), record.timestamp_ms()))), expected);
+        assert_eq!(
+            Vec::from_iter(records.iter().map(|record| (record.offset(), record.timestamp_ms()))),
+            expected
+        );
     }
 }
 
@@ -85,7 +89,8 @@ fn compacted_inner_messages_get_their_offsets_and_times() {
 fn every_range_of_a_compacted_log_has_its_records() {
     for codec in [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4] {
         let batches = [batch(2, &[0, 1, 4]), batch(12, &[]), batch(22, &[3, 9])];
-        let log = [message(0, 0, b"0"), encoded(&batches.map(|batch| batch.with_compression(codec)))].concat();
+        let log =
+            [message(0, 0, b"0"), encoded(&batches.map(|batch| batch.with_compression(codec)))].concat();
         for range in (0..32).flat_map(|start| (start..=32).map(move |stop| start..stop)) {
             let expected = [0, 2, 3, 6, 25, 31].into_iter().filter(|offset| range.contains(offset));
             assert_eq!(read(open(range.clone(), &log, &[])).unwrap(), Vec::from_iter(expected));
@@ -105,7 +110,8 @@ fn a_log_ends_at_its_last_whole_entry() {
 
 #[test]
 fn markers_and_aborted_transactions_are_skipped() {
-    let steps = [(1, None), (2, None), (1, None), (1, Some(0)), (1, None), (1, Some(1)), (1, None), (2, None)];
+    let steps =
+        [(1, None), (2, None), (1, None), (1, Some(0)), (1, None), (1, Some(1)), (1, None), (2, None)];
     let batches = (0..).step_by(10).zip(steps).map(|(base, (producer, marker))| {
         let mut batch = batch(base, &[0]);
         batch.producer_id = producer;
@@ -175,7 +181,8 @@ fn one_decompressor_reads_zstd_and_linked_lz4_blocks_after_damage() {
 #[test]
 fn the_last_of_repeated_headers_wins() {
     let mut batch = batch(0, &[0, 1]);
-    batch.records[0].headers = vec![RecordHeader::new("a", "1"), RecordHeader::null("b"), RecordHeader::new("a", "2")];
+    batch.records[0].headers =
+        vec![RecordHeader::new("a", "1"), RecordHeader::null("b"), RecordHeader::new("a", "2")];
     let records = take(&mut open(0..2, &encoded(&[batch]), &[]));
     let declared = SqlType::Map(
         Box::new(Element { sql_type: SqlType::String, nullable: false }),

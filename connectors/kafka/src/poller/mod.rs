@@ -104,7 +104,7 @@ impl Poller {
             tokio::select! {
                 biased;
                 () = sender.closed() => {}
-                Err(error) = self.run(&sender) => _ = sender.send(Err(error)).await,
+                Err(error) = self.run(&sender) => drop(sender.send(Err(error)).await),
             }
         });
     }
@@ -181,7 +181,9 @@ impl Poller {
             }
             let index = partition.id.partition;
             let topic = metadata.topic_arc(&partition.id.topic);
-            match topic.and_then(|topic| Some(partition.step(topic.leader(index)?, topic.leader_epoch(index)))) {
+            match topic
+                .and_then(|topic| Some(partition.step(topic.leader(index)?, topic.leader_epoch(index))))
+            {
                 None => leaderless.push(number),
                 Some(Step::Fetch { broker }) if self.fetching.contains(&broker) => continue,
                 Some(Step::Fetch { broker }) => by_broker.entry(broker).or_default().push(number),
@@ -202,8 +204,10 @@ impl Poller {
         self.caught_up = None;
         let Some(first) = leaderless.first() else { return Ok(()) };
         let TopicPartition { topic, partition, .. } = &*self.partitions[*first].id;
-        let code = kafka_metadata(&self.client.kafka).topic_error(topic).unwrap_or(ErrorCode::LeaderNotAvailable);
-        let error = KrafkaError::broker(code, format!("partition {partition} of topic `{topic}` has no leader"));
+        let code =
+            kafka_metadata(&self.client.kafka).topic_error(topic).unwrap_or(ErrorCode::LeaderNotAvailable);
+        let error =
+            KrafkaError::broker(code, format!("partition {partition} of topic `{topic}` has no leader"));
         self.retry_or_fail(leaderless, error).await
     }
 
@@ -242,7 +246,8 @@ impl Poller {
             }
         }
         if !self.logs.is_empty() {
-            self.caught_up = asked.iter().all(|number| self.partitions[*number].lag() == Some(0)).then_some(broker);
+            self.caught_up =
+                asked.iter().all(|number| self.partitions[*number].lag() == Some(0)).then_some(broker);
         } else if let Some(number) = first_with_bytes {
             // A broker never cuts the first entry, so the next fetch would get no further.
             return Err(log::damaged(&self.partitions[number].id, self.partitions[number].next));

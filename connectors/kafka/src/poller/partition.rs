@@ -35,9 +35,14 @@ pub struct Partition {
 /// The request that a partition needs next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
-    Fetch { broker: i32 },
+    Fetch {
+        broker: i32,
+    },
     /// A new leader may lack records that were fetched from the old one.
-    Validate { fetched_epoch: i32, leader_epoch: i32 },
+    Validate {
+        fetched_epoch: i32,
+        leader_epoch: i32,
+    },
 }
 
 impl Partition {
@@ -77,7 +82,12 @@ impl Partition {
     }
 
     /// Takes an answer without an error. Returns its complete entries, if they reach beyond the position.
-    pub fn advance(&mut self, answer: FetchPartitionResponse, settings: &FetchSettings, now: Instant) -> Option<FetchedLog> {
+    pub fn advance(
+        &mut self,
+        answer: FetchPartitionResponse,
+        settings: &FetchSettings,
+        now: Instant,
+    ) -> Option<FetchedLog> {
         self.is_failing = false;
         self.replica = match answer.preferred_read_replica {
             replica @ 0.. => Some((replica, now + settings.replica_lifetime)),
@@ -138,7 +148,9 @@ mod tests {
     fn a_preferred_replica_serves_until_it_expires() {
         let (mut partition, settings) = partition();
         let start = Instant::now();
-        for (named, now, broker) in [(7, start, 7), (-1, start, 7), (-1, start + settings.replica_lifetime, 1)] {
+        for (named, now, broker) in
+            [(7, start, 7), (-1, start, 7), (-1, start + settings.replica_lifetime, 1)]
+        {
             let mut answer = FetchPartitionResponse::default();
             answer.preferred_read_replica = named;
             partition.advance(answer, &settings, now);

@@ -43,7 +43,12 @@ impl Poller {
     }
 
     /// Accepts a new leader, in whose log the last fetched epoch ends at `end`.
-    pub(super) fn handle_validation(&mut self, number: usize, leader_epoch: i32, end: Option<i64>) -> Result<()> {
+    pub(super) fn handle_validation(
+        &mut self,
+        number: usize,
+        leader_epoch: i32,
+        end: Option<i64>,
+    ) -> Result<()> {
         let partition = &mut self.partitions[number];
         partition.is_busy = false;
         partition.leader_epoch = Some(leader_epoch);

@@ -99,11 +99,15 @@ pub async fn end_of_epoch(
     if leader.negotiate_api_version(ApiKey::OffsetForLeaderEpoch, 4, 2).is_none() {
         return Ok(None);
     }
-    let partitions = vec![OffsetForLeaderEpochPartition { partition: id.partition, current_leader_epoch, leader_epoch }];
+    let partitions =
+        vec![OffsetForLeaderEpochPartition { partition: id.partition, current_leader_epoch, leader_epoch }];
     let topics = vec![OffsetForLeaderEpochTopic { topic: id.topic.clone(), partitions }];
     let request = OffsetForLeaderEpochRequest { replica_id: -1, topics };
-    let response: OffsetForLeaderEpochResponse = call(&leader, ApiKey::OffsetForLeaderEpoch, 2..=4, &request).await?;
-    let Some(answer) = response.topics.first().and_then(|topic| topic.partitions.first()) else { return Ok(None) };
+    let response: OffsetForLeaderEpochResponse =
+        call(&leader, ApiKey::OffsetForLeaderEpoch, 2..=4, &request).await?;
+    let Some(answer) = response.topics.first().and_then(|topic| topic.partitions.first()) else {
+        return Ok(None);
+    };
     match answer.error_code {
         ErrorCode::None => Ok(Some(answer.end_offset).filter(|end| *end >= 0)),
         // Before 2.3, only brokers may ask.

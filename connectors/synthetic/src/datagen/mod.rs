@@ -81,7 +81,7 @@ impl TableSource for DatagenConnector {
     }
 
     fn generator(&self) -> GeneratedRows {
-        GeneratedRows { is_endless_by_default: true, steady_columns: &[] }
+        GeneratedRows { is_endless_by_default: true, legacy_pushdown_columns: &[] }
     }
 
     async fn table_provider(

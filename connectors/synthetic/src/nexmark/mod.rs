@@ -77,7 +77,7 @@ impl TableSource for NexmarkConnector {
     }
 
     fn generator(&self) -> GeneratedRows {
-        GeneratedRows { is_endless_by_default: true, steady_columns: &[EVENT_TYPE] }
+        GeneratedRows { is_endless_by_default: true, legacy_pushdown_columns: &[EVENT_TYPE] }
     }
 
     async fn table_provider(

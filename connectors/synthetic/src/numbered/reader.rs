@@ -13,7 +13,7 @@ use futures::stream;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     error::{Error, Result},
-    source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
+    source::{FetchInterval, OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
 use thalweg_graph::source::Split;
 use thalweg_plan::exec::ConnectorScan;
@@ -87,6 +87,16 @@ fn decode(position: &SplitPosition) -> Result<(&str, Position)> {
 
 #[async_trait]
 impl<M: MakeRows> SourceReader for NumberedReader<M> {
+    fn set_fetch_interval(&mut self, interval: FetchInterval) {
+        if let Some(rate_limiter) = &mut self.rate_limiter {
+            rate_limiter.interval = Some(interval);
+        }
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.rate_limiter.as_ref().is_some_and(RateLimiter::is_paused)
+    }
+
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         // Rows are always ready, so yield explicitly to avoid starving other tasks.
         tokio::task::consume_budget().await;
@@ -107,6 +117,11 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
                 bound = rate_limiter.due().max(next + 1);
             }
             let batch = self.rows.rows(&self.cursor.take(count, bound))?;
+            if let Some(rate_limiter) = &mut self.rate_limiter
+                && self.cursor.next().is_none_or(|next| next >= bound)
+            {
+                rate_limiter.pause();
+            }
             if batch.num_rows() > 0 {
                 return Ok(Some(SourceEvent::Rows { split: 0, batch }));
             }
@@ -168,4 +183,50 @@ pub fn batches(
     });
     let batches: Box<dyn Iterator<Item = datafusion::error::Result<RecordBatch>> + Send> = Box::new(batches);
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(batches))))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{ops::Range, sync::Arc, time::Duration};
+
+    use arrow::array::{ArrayRef, UInt64Array};
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::numbered::cursor::SPLITS;
+
+    struct Numbers;
+
+    impl MakeRows for Numbers {
+        fn rows(&mut self, numbers: &[Range<u64>]) -> Result<RecordBatch> {
+            let column = UInt64Array::from(Vec::from_iter(numbers.iter().flat_map(Range::clone)));
+            Ok(RecordBatch::try_from_iter([("n", Arc::new(column) as ArrayRef)]).unwrap())
+        }
+    }
+
+    #[tokio::test]
+    async fn a_reader_that_has_caught_up_emits_one_batch_in_each_interval() {
+        let start = Instant::now();
+        let mut reader = NumberedReader {
+            rows: Numbers,
+            cursor: SplitCursor::new(
+                (0..SPLITS).map(|index| (SplitCursor::start(index, 100), index)),
+                100,
+                60_000,
+            ),
+            rate_limiter: Some(RateLimiter::new(1_000_000, 0)),
+            stays: false,
+            batch_rows: 60_000,
+            table: "t".to_owned(),
+            stage: Stage::Reading,
+        };
+        reader.set_fetch_interval(FetchInterval::new(Duration::from_millis(30)).unwrap());
+        let mut sizes = Vec::new();
+        while let Some(SourceEvent::Rows { batch, .. }) = reader.next().await.unwrap() {
+            assert!(reader.has_caught_up());
+            sizes.push(batch.num_rows());
+        }
+        assert_eq!(sizes.iter().sum::<usize>(), 60_000);
+        assert!(sizes.len() <= 4 && start.elapsed() >= Duration::from_millis(59), "{sizes:?}");
+    }
 }

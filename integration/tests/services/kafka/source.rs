@@ -1,8 +1,8 @@
 //! Tests the Kafka source: start and end offsets, partition assignment and restoring from checkpoints.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
-use thalweg_connectors::source::{SourceEvent, SplitPosition, Subtask};
+use thalweg_connectors::source::{FetchInterval, SourceEvent, SplitPosition, Subtask};
 use thalweg_integration::{
     kafka::{Kafka, Topics},
     wait,
@@ -293,4 +293,17 @@ async fn a_sasl_listener_requires_the_right_password() {
     );
     let error = table.with("properties.sasl.jaas.config", &jaas("wrong")).rows().await.unwrap_err();
     assert!(error.to_string().contains("properties.sasl"), "{}", error.chain());
+}
+
+#[tokio::test]
+async fn only_a_reader_that_has_caught_up_waits_for_its_fetch_interval() {
+    let topics = numbers("gathered", 1, 1).await;
+    write_numbers(&topics, "gathered", 1, 1..2).await;
+    let table = table("gathered", &[("properties.max.partition.fetch.bytes", "1")]);
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
+    reader.set_fetch_interval(FetchInterval::new(Duration::from_secs(1 << 25)).unwrap());
+    take(reader.as_mut(), 2).await;
+    assert!(reader.has_caught_up());
+    write_numbers(&topics, "gathered", 1, 2..3).await;
+    assert!(tokio::time::timeout(Duration::from_millis(200), reader.next()).await.is_err());
 }

@@ -82,9 +82,8 @@ pub struct WatermarkNode {
     pub time: Column,
     /// The watermark for a row. No later row is expected at or before this time.
     pub expression: Expr,
-    /// Columns whose filters cannot stall the watermark and may therefore be pushed below this node (see
-    /// [`crate::Connectors::steady_columns`]).
-    pub steady: Vec<String>,
+    /// Empty unless the job has a legacy plan (see [`crate::Connectors::legacy_pushdown_columns`]).
+    pub pushdown_columns: &'static [&'static str],
     pub options: WatermarkOptions,
 }
 
@@ -118,8 +117,7 @@ impl UserDefinedLogicalNodeCore for WatermarkNode {
     fn with_exprs_and_inputs(&self, exprs: Vec<Expr>, inputs: Vec<LogicalPlan>) -> Result<Self> {
         match (<[Expr; 2]>::try_from(exprs), <[LogicalPlan; 1]>::try_from(inputs)) {
             (Ok([Expr::Column(time), expression]), Ok([input])) => {
-                let (steady, options) = (self.steady.clone(), self.options.clone());
-                Ok(Self { input, time, expression, steady, options })
+                Ok(Self { input, time, expression, options: self.options.clone(), ..*self })
             }
             _ => internal_err!("a watermark node must have a column, an expression and an input"),
         }
@@ -127,7 +125,7 @@ impl UserDefinedLogicalNodeCore for WatermarkNode {
 
     fn prevent_predicate_push_down_columns(&self) -> HashSet<String> {
         let names = self.input.schema().fields().iter().map(|field| field.name().clone());
-        names.filter(|name| !self.steady.contains(name)).collect()
+        names.filter(|name| !self.pushdown_columns.contains(&name.as_str())).collect()
     }
 
     fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {

@@ -11,7 +11,7 @@ use datafusion::{
     execution::TaskContext,
     physical_plan::{ExecutionPlan, metrics::Count},
 };
-use thalweg_connector_core::source::{SourceEvent, SourceReader, SplitPosition};
+use thalweg_connector_core::source::{FetchInterval, SourceEvent, SourceReader, SplitPosition};
 use thalweg_graph::checkpoint::{AfterBarrier, Barrier, SourceState, StoredPosition};
 use tokio::{
     sync::mpsc,
@@ -57,6 +57,7 @@ pub struct SourceInput {
     table_watermark: Option<Box<TableWatermark>>,
     /// Set once a stop-with-savepoint barrier has been emitted.
     stopped: bool,
+    has_fetch_interval: bool,
 }
 
 struct Activity {
@@ -134,7 +135,24 @@ impl SourceInput {
             alignment: None,
             table_watermark: None,
             stopped: false,
+            has_fetch_interval: false,
         }
+    }
+
+    /// Lets the reader wait for up to `length` whenever it has caught up.
+    pub fn with_fetch_interval(mut self, length: Duration) -> Self {
+        if let Some(interval) = FetchInterval::new(length) {
+            self.reader.set_fetch_interval(interval);
+            self.has_fetch_interval = true;
+            // A split whose rows only wait to be fetched is not idle.
+            self.idle_timeout = self.idle_timeout.map(|timeout| timeout.saturating_add(length));
+        }
+        self
+    }
+
+    /// Returns whether no rows are expected before the fetch interval has passed.
+    pub fn awaits_fetch(&self) -> bool {
+        self.has_fetch_interval && self.queued.is_empty() && self.reader.has_caught_up()
     }
 
     /// Sets the source's watermark alignment.

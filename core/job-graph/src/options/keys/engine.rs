@@ -30,7 +30,8 @@ keys! {
     BATCH_SHUFFLE_MODE: String as ShuffleMode = "execution.batch-shuffle-mode", "AUTOMATIC";
     /// Largest estimated exchange size that `AUTOMATIC` keeps pipelined.
     PIPELINED_THRESHOLD: MemorySize = "execution.batch.pipelined-threshold", "256mb";
-    /// Maximum time that a partly filled batch waits before it is flushed downstream.
+    /// Maximum time that a partly filled batch waits before it is flushed downstream. It also limits a
+    /// source's wait for fuller batches.
     BUFFER_TIMEOUT: Duration = "execution.buffer-timeout", "100 ms";
     /// Minimum time between a source's watermarks. With 0, one follows every batch of rows.
     WATERMARK_INTERVAL: Duration = "pipeline.auto-watermark-interval", "10 ms";
