@@ -22,6 +22,7 @@ pub mod user_code;
 pub mod provider;
 pub mod throughput;
 pub mod batch_limit;
+mod fetch_interval;
 pub mod source;
 pub mod lookup;
 pub mod writer;
