@@ -21,6 +21,11 @@ impl Default for BatchLimit {
 }
 
 impl BatchLimit {
+    /// Returns the current limit.
+    pub fn get(&self) -> usize {
+        self.0.load(Relaxed)
+    }
+
     /// Changes the limit, also for the rest of a batch that is being divided.
     pub fn set(&self, rows: usize) {
         self.0.store(rows.max(1), Relaxed);
@@ -38,7 +43,7 @@ impl BatchLimit {
         let mut rest = Some((0_usize, batch));
         std::iter::from_fn(move || {
             let (start, batch) = rest.take()?;
-            let end = start.max(uncounted).saturating_add(limit.0.load(Relaxed));
+            let end = start.max(uncounted).saturating_add(limit.get());
             if end >= rows {
                 return Some((start as u64, batch));
             }

@@ -6,7 +6,10 @@ use futures::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
-use thalweg_connector_core::error::Result;
+use thalweg_connector_core::{
+    batch_limit::{BatchLimit, UNDIVIDED_ROWS_MAX},
+    error::Result,
+};
 use tokio::sync::mpsc;
 
 use crate::{
@@ -33,6 +36,7 @@ struct Groups {
     responses: mpsc::Receiver<Result<Fetched>>,
     loader: SchemaLoader,
     records_max: usize,
+    limit: BatchLimit,
     decompressor: Decompressor,
     logs: VecDeque<(usize, FetchedLog)>,
     /// The offsets after `logs`.
@@ -45,9 +49,11 @@ pub fn of(
     responses: mpsc::Receiver<Result<Fetched>>,
     loader: SchemaLoader,
     records_max: usize,
+    limit: BatchLimit,
 ) -> BoxStream<'static, Result<Input>> {
     let decompressor = Decompressor::default();
-    let groups = Groups { responses, loader, records_max, decompressor, logs: VecDeque::new(), lag: None };
+    let groups =
+        Groups { responses, loader, records_max, limit, decompressor, logs: VecDeque::new(), lag: None };
     stream::try_unfold(
         groups,
         |mut groups| async move { Ok(groups.next().await?.map(|input| (input, groups))) },
@@ -68,7 +74,9 @@ impl Groups {
             }
         }
         let Some((split, mut log)) = self.logs.pop_front() else { return Ok(Some(Input::Lag(self.lag))) };
-        let records = log.take(self.records_max, &mut self.decompressor)?;
+        let limit =
+            if log.offsets_left() <= UNDIVIDED_ROWS_MAX as u64 { usize::MAX } else { self.limit.get() };
+        let records = log.take(self.records_max.min(limit), &mut self.decompressor)?;
         let next = log.offsets.start;
         if !log.offsets.is_empty() {
             // The partitions take turns, so that none becomes idle or holds back the watermark.

@@ -8,6 +8,7 @@ use futures::{StreamExt as _, stream::BoxStream};
 use krafka::consumer::TopicPartition;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
+    batch_limit::BatchLimit,
     error::{Error, Result},
     source::{FetchInterval, OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
@@ -90,6 +91,7 @@ pub struct KafkaReader {
     /// Spawned at the first read, when its interval is known.
     poller: Option<(Poller, mpsc::Sender<Result<Fetched>>)>,
     inputs: BoxStream<'static, Result<Input>>,
+    limit: BatchLimit,
     rows: RowDecoder,
     splits: Vec<Split>,
     partitions: HashSet<TopicPartition>,
@@ -166,6 +168,7 @@ impl KafkaReader {
         };
         let poller = Poller::new(client.clone(), options.clone(), subtask, &ranges);
         let (sender, responses) = mpsc::channel(1);
+        let limit = BatchLimit::default();
         let records_max =
             client.properties.size("max.poll.records").map_or(batch_rows, |max| batch_rows.min(max as usize));
         let mut reader = Self {
@@ -173,7 +176,8 @@ impl KafkaReader {
             client,
             options,
             poller: Some((poller, sender)),
-            inputs: groups::of(responses, rows.schema_loader(), records_max.max(1)),
+            inputs: groups::of(responses, rows.schema_loader(), records_max.max(1), limit.clone()),
+            limit,
             rows,
             splits: Vec::new(),
             partitions: HashSet::new(),
@@ -316,6 +320,10 @@ impl SourceReader for KafkaReader {
                 None => return Err(Error::Internal("fetching from Kafka has ended too early".to_owned())),
             }
         }
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

@@ -134,6 +134,10 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
         Ok(Some(SourceEvent::End { split: 0 }))
     }
 
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.batch_rows = rows;
+    }
+
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         let position = |(next, index)| {
             let position = serde_json::to_vec(&Position { next, block: self.cursor.block() });
