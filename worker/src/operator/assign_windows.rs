@@ -40,14 +40,6 @@ impl Operator for AssignWindows {
         self.pending.is_some()
     }
 
-    /// Emits the rows that an earlier operator has flushed for this barrier.
-    fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
-        while self.has_more() {
-            self.emit_more(next)?;
-        }
-        Ok(())
-    }
-
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(batch) = self.pending.take() else { return Ok(()) };
         let times = times(batch.column(self.time))?;

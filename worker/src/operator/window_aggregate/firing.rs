@@ -42,10 +42,10 @@ impl WindowAggregate {
     }
 
     /// Returns the memory for the sliding window. It may exceed the operator's share, because it saves reading
-    /// all spilled panes for every window.
+    /// all spilled panes for every window: a worker's operators may divide half of the pool for this.
     pub(super) fn sliding_bytes_max(&self) -> usize {
         let disk = self.spilled.as_ref().map(|spilled| spilled.disk());
-        disk.map_or(usize::MAX, |disk| disk.keyed_bytes_max(&self.memory).max(2 * disk.at_once_bytes()))
+        disk.map_or(usize::MAX, |disk| disk.keyed_bytes_max(&self.memory).max(3 * disk.at_once_bytes()))
     }
 
     /// Frees the sliding window, and makes no other until the panes that did not fit are gone.

@@ -41,6 +41,10 @@ impl SlidingDistinct {
     ) -> Result<()> {
         let pairs = self.distinct.add_lists(lists, groups)?;
         let table = self.distinct.table();
+        if self.last_ends.capacity() < table.count() {
+            // Doubling would take memory in which a longer window could fit.
+            self.last_ends.reserve_exact(table.count() + table.count() / 8 - self.last_ends.len());
+        }
         self.last_ends.resize(table.count(), EXPIRED);
         let expiring = self.expiring.entry(last_end).or_default();
         let mut entered = Vec::new();

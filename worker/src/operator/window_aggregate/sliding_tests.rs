@@ -165,7 +165,7 @@ fn checkpoints_do_not_store_a_large_pane_again_for_small_changes() {
 }
 
 #[test]
-fn the_table_function_emits_a_batch_in_steps_and_all_of_it_before_a_barrier() {
+fn the_table_function_emits_a_batch_in_steps() {
     let input = rows(&[[1, 1, 0]; 100]);
     let windows = Panes { shape: WindowShape::Hop { slide_ms: 1, size_ms: 720 }, offset_ms: 0 };
     let schema: Arc<Schema> = input.schema();
@@ -173,6 +173,6 @@ fn the_table_function_emits_a_batch_in_steps_and_all_of_it_before_a_barrier() {
     let mut out = Vec::new();
     assign.process_batch(input, &mut Next::new(&mut [], &mut out)).unwrap();
     assert!(assign.has_more());
-    assign.before_barrier(&mut Next::new(&mut [], &mut out)).unwrap();
+    assign.emit_more(&mut Next::new(&mut [], &mut out)).unwrap();
     assert_eq!(rows_of(&out).len(), 72_000);
 }
