@@ -1,58 +1,136 @@
-//! Turns the top rows before and after a batch into a changelog. Rows are given by ids, which grow in order
-//! of arrival.
+//! Collects the rows that enter and leave the top during a batch, and turns them into a changelog. Rows are
+//! given by ids, which grow in order of arrival.
 
-use std::cmp::Ordering;
+use std::ops::Range;
+
+use super::{list::List, rows::RankedRows};
 
 /// The insertion or retraction of one output row.
+#[derive(Clone, Copy)]
 pub struct Change {
     pub row: u32,
+    pub partition: u32,
     pub rank: i64,
     pub weight: i64,
 }
 
-/// Diffs two lists rank by rank. From `[a, b]` to `[c, a]`, both ranks are updated.
-pub fn changes_by_rank(old: &[u32], new: &[u32], skip: usize, changes: &mut Vec<Change>) {
-    for at in 0..old.len().max(new.len()) {
-        let (before, after) = (old.get(at), new.get(at));
-        if before == after {
-            continue;
+/// How a batch changes the sets of top rows.
+pub struct Moves {
+    /// The id of the batch's first row.
+    first: u32,
+    /// For each row of the batch, how often it is in the top.
+    new: Vec<i64>,
+    stored: Vec<Change>,
+}
+
+impl Moves {
+    /// Starts a batch of `count` rows, whose ids start at `first`.
+    pub fn new(first: u32, count: usize) -> Self {
+        Self { first, new: vec![0; count], stored: Vec::new() }
+    }
+
+    /// Records that `row` enters (weight 1) or leaves (weight -1) the top.
+    #[inline]
+    pub fn add(&mut self, partition: usize, row: Option<u32>, weight: i64) {
+        let Some(row) = row else { return };
+        match row.checked_sub(self.first) {
+            Some(offset) => self.new[offset as usize] += weight,
+            None => self.stored.push(Change { row, partition: partition as u32, rank: 0, weight }),
         }
-        let rank = (skip + at + 1) as i64;
-        changes.extend(before.map(|row| Change { row: *row, rank, weight: -1 }));
-        changes.extend(after.map(|row| Change { row: *row, rank, weight: 1 }));
+    }
+
+    /// Returns the net retractions and then the net insertions, each in order of arrival. `kept` are the
+    /// offsets of the batch's rows that were stored.
+    pub fn net(mut self, kept: &[u32], partitions: &[usize]) -> Vec<Change> {
+        self.stored.sort_unstable_by_key(|change| change.row);
+        let mut changes = Vec::with_capacity(self.stored.len() + kept.len());
+        for weight in [-1, 1] {
+            for same in self.stored.chunk_by(|left, right| left.row == right.row) {
+                let net: i64 = same.iter().map(|change| change.weight).sum();
+                changes.extend((0..net * weight).map(|_| Change { weight, ..same[0] }));
+            }
+        }
+        for (row, offset) in (self.first..).zip(kept) {
+            let change = Change { row, partition: partitions[*offset as usize] as u32, rank: 0, weight: 1 };
+            changes.extend((0..self.new[*offset as usize]).map(|_| change));
+        }
+        changes
     }
 }
 
-/// Diffs two lists as multisets. From `[a, b]` to `[c, a]`, only `b` is retracted and `c` inserted.
-pub fn changes_of_set(old: &[u32], new: &[u32], changes: &mut Vec<Change>) {
-    let change = |weight| move |row: &u32| Change { row: *row, rank: 0, weight };
-    if old == new {
-        return;
+/// Returns the updates of the ranks `top`, given the result of [`Moves::net`]. From `[a, b]` to `[c, a]`, both
+/// ranks are updated. A partition's updates stay together, at the place of its newest row.
+pub fn by_rank(mut moves: Vec<Change>, lists: &[List], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
+    let mut changes = Vec::with_capacity(moves.len());
+    moves.sort_unstable_by_key(|change| change.partition);
+    let mut partitions: Vec<_> =
+        moves.chunk_by_mut(|left, right| left.partition == right.partition).collect();
+    partitions.sort_by_cached_key(|moves| moves.iter().filter(|it| it.weight > 0).map(|it| it.row).max());
+    for moves in partitions {
+        moves.sort_unstable_by(|left, right| rows.compare(left.row, right.row));
+        let list = &lists[moves[0].partition as usize];
+        update_ranks(moves, list, rows, top.start..top.end.min(list.len()), &mut changes);
     }
-    if old.len().max(new.len()) == 1 {
-        return changes.extend(old.iter().map(change(-1)).chain(new.iter().map(change(1))));
-    }
-    let sorted = |rows: &[u32]| {
-        let mut rows = rows.to_vec();
-        rows.sort_unstable();
-        rows
-    };
-    let (old, new) = (sorted(old), sorted(new));
-    let (mut old, mut new) = (old.iter().peekable(), new.iter().peekable());
+    changes
+}
+
+/// Compares the top rows with the earlier ones, which result from undoing the sorted `moves`.
+fn update_ranks(
+    mut moves: &[Change],
+    list: &List,
+    rows: &RankedRows,
+    top: Range<usize>,
+    changes: &mut Vec<Change>,
+) {
+    let partition = moves[0].partition;
+    let top_row = |at: usize| list.get(at).filter(|_| at < top.end);
+    let mut at = top.start;
+    // The position from which the earlier rows are read.
+    let mut earlier = top.start;
     loop {
-        let order = match (old.peek(), new.peek()) {
-            (Some(before), Some(after)) => before.cmp(after),
-            (Some(_), None) => Ordering::Less,
-            (None, Some(_)) => Ordering::Greater,
-            (None, None) => return,
+        if earlier == at {
+            // No row has shifted up to the next move.
+            let Some(next) = moves.first() else { return };
+            at = at.max(rows.position(list, next.row).min(top.end));
+            earlier = at;
+        }
+        let before = loop {
+            let stayed = top_row(earlier);
+            match moves {
+                [entered, rest @ ..] if entered.weight > 0 && Some(entered.row) == stayed => {
+                    moves = rest;
+                    earlier += 1;
+                }
+                [left, rest @ ..]
+                    if left.weight < 0 && stayed.is_none_or(|row| rows.compare(left.row, row).is_le()) =>
+                {
+                    moves = rest;
+                    break Some(left.row);
+                }
+                _ => {
+                    earlier += usize::from(stayed.is_some());
+                    break stayed;
+                }
+            }
         };
-        if order != Ordering::Greater {
-            let row = old.next();
-            changes.extend(row.filter(|_| order == Ordering::Less).map(change(-1)));
+        let after = top_row(at);
+        if before.or(after).is_none() {
+            return;
         }
-        if order != Ordering::Less {
-            let row = new.next();
-            changes.extend(row.filter(|_| order == Ordering::Greater).map(change(1)));
-        }
+        at += 1;
+        push_update(partition, at, [before, after], changes);
+    }
+}
+
+/// Adds the replacement of the row at a rank, unless it is the same row.
+pub fn push_update(
+    partition: u32,
+    rank: usize,
+    [before, after]: [Option<u32>; 2],
+    changes: &mut Vec<Change>,
+) {
+    if before != after {
+        changes.extend(before.map(|row| Change { row, partition, rank: rank as i64, weight: -1 }));
+        changes.extend(after.map(|row| Change { row, partition, rank: rank as i64, weight: 1 }));
     }
 }

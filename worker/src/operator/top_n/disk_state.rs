@@ -1,11 +1,14 @@
 //! The on-disk state of Top-N, and how it relates to the rows in memory.
 
-use crate::state::{disk_multimap::DiskMultimap, eviction::EvictionPolicy, id_set::IdSet};
+use crate::state::{
+    disk_multimap::DiskMultimap, eviction::EvictionPolicy, id_set::IdSet, keyed::spill_delay::SpillDelay,
+};
 
 /// The spilled partitions, with the load and flush status of the partitions and rows in memory.
 pub struct SpilledPartitions {
     pub rows: DiskMultimap,
     pub eviction: EvictionPolicy,
+    pub delay: SpillDelay,
     /// For each interned partition, the number of rows still to load. A partition is loaded completely or not
     /// at all.
     pub missing: Vec<i64>,
@@ -28,6 +31,7 @@ impl SpilledPartitions {
         Self {
             rows,
             eviction,
+            delay: SpillDelay::default(),
             missing: Vec::new(),
             numbers: Vec::new(),
             partition_of: Vec::new(),

@@ -5,12 +5,17 @@
 //! keeps all rows, because a retraction can move any of them up. When memory is short, `spill` moves the
 //! least recently used partitions to `disk_state`.
 
+mod list;
+mod sort_keys;
 mod rows;
 mod changes;
 mod disk_state;
 mod operator;
+mod apply;
 mod spill;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod hot_key_tests;
 
 pub use operator::{TopN, TopNPlan};

@@ -8,23 +8,23 @@ use std::sync::Arc;
 
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
-    compute::{cast, take, take_record_batch},
+    compute::{cast, take_record_batch},
     datatypes::{Field, Schema, SchemaRef},
     row::RowConverter,
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
-use smallvec::SmallVec;
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
-    changes::{Change, changes_by_rank, changes_of_set},
+    changes::Change,
     disk_state::SpilledPartitions,
-    rows::{NewRows, RankedRows, Retracts},
+    list::{INLINE_ROWS, List},
+    rows::{RankedRows, Retracts},
 };
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
-        changelog::{self, Weights},
+        changelog,
         traits::{Next, Operator},
     },
     state::{
@@ -38,11 +38,6 @@ const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Maximum rows to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
-
-/// A deduplication has one row in each list, and briefly two, so it needs no allocation for each key.
-const INLINE_ROWS: usize = 2;
-
-pub(super) type List = SmallVec<[u32; INLINE_ROWS]>;
 
 /// The partitioning, order and rank range of a Top-N.
 pub struct TopNPlan {
@@ -64,10 +59,8 @@ pub struct TopN {
     /// The input schema without the weight column.
     pub(super) columns: SchemaRef,
     pub(super) updating: bool,
-    /// Whether a row ranks before the older rows that it ties with.
-    pub(super) newest_first: bool,
     pub(super) retracts: Retracts,
-    forwards_unknown: bool,
+    pub(super) forwards_unknown: bool,
     /// The number of leading partition keys by which rows are sent to subtasks.
     pub(super) routing_keys: usize,
     pub(super) converter: Option<RowConverter>,
@@ -90,15 +83,6 @@ pub struct TopN {
     pub(super) memory: MemoryReservation,
 }
 
-/// The top rows of the touched partitions before the current batch.
-#[derive(Default)]
-struct PreviousTop {
-    /// The row ids, concatenated in the order in which the partitions were touched.
-    rows: Vec<u32>,
-    /// Each partition's offset in `rows`.
-    starts: Vec<usize>,
-}
-
 impl TopN {
     /// Creates the operator for rows of `input`, which may be insert-only or updating.
     pub fn new(
@@ -116,7 +100,6 @@ impl TopN {
         let columns = without_weight(input);
         let newest_first = plan.order_by.take_newest_first();
         Ok(Self {
-            newest_first,
             retracts: Retracts::EqualRow,
             forwards_unknown: false,
             routing_keys: plan.partition_by.len(),
@@ -125,7 +108,7 @@ impl TopN {
             updating: is_updating(input),
             partitions: KeyTable::numbering(keys)?,
             lists: Vec::new(),
-            rows: RankedRows::new(Arc::clone(&columns)),
+            rows: RankedRows::new(Arc::clone(&columns), newest_first),
             columns,
             live: 0,
             touched: IdSet::default(),
@@ -148,7 +131,7 @@ impl TopN {
     /// Ranks the newest row first, and lets a retraction find its row by the columns `identity`. Call it before
     /// [`Self::keep_on_disk`].
     pub fn materialize_upserts(&mut self, identity: Vec<usize>) {
-        (self.retracts, self.newest_first) = (Retracts::EqualColumns(identity), true);
+        (self.retracts, self.rows.newest_first) = (Retracts::EqualColumns(identity), true);
         self.forward_unknown_retractions();
     }
 
@@ -177,11 +160,11 @@ impl TopN {
             .filter(|partition| !is_expired(partition) && !self.lists[*partition].is_empty());
         let unexpired: Vec<usize> = unexpired.collect();
         self.partitions = KeyTable::numbering(Arc::clone(self.partitions.schema()))?;
-        let mut lists = vec![List::new(); unexpired.len()];
+        let mut lists: Vec<List> = unexpired.iter().map(|_| List::default()).collect();
         let mut changed_ms = vec![0; unexpired.len()];
         for part in unexpired.chunks(PART_ROWS) {
             // The key table is one-way, so recompute each key from the partition's first row.
-            let rows: Vec<u32> = part.iter().map(|partition| self.lists[*partition][0]).collect();
+            let rows: Vec<u32> = part.iter().filter_map(|partition| self.lists[*partition].get(0)).collect();
             let rows = RecordBatch::try_new(Arc::clone(&self.columns), self.rows.take(&rows)?)?;
             let keys = partition_keys(&self.plan.partition_by, &rows)?;
             for (partition, number) in part.iter().zip(self.partitions.intern(&keys, part.len())?) {
@@ -196,14 +179,8 @@ impl TopN {
         self.rewrite_log()
     }
 
-    fn rank_end(&self) -> usize {
+    pub(super) fn rank_end(&self) -> usize {
         self.plan.skip.saturating_add(self.plan.fetch)
-    }
-
-    /// Returns the part of a partition's list that is in the output.
-    fn top_rows<'a>(&self, list: &'a [u32]) -> &'a [u32] {
-        let end = self.rank_end().min(list.len());
-        &list[self.plan.skip.min(end)..end]
     }
 
     fn process(&mut self, batch: &RecordBatch, mut next: Option<&mut Next<'_>>) -> Result<()> {
@@ -212,7 +189,7 @@ impl TopN {
         let keys = partition_keys(&self.plan.partition_by, &rows)?;
         let known = self.partitions.count();
         let partitions = self.partitions.intern(&keys, count)?.to_vec();
-        self.lists.resize(self.partitions.count(), List::new());
+        self.lists.resize_with(self.partitions.count(), List::default);
         if let Some(expiry) = &self.expiry {
             self.changed_ms.resize(self.lists.len(), expiry.now_ms());
         }
@@ -235,196 +212,29 @@ impl TopN {
                 partitions.iter().for_each(|partition| _ = spilled.unflushed_partitions.mark(*partition));
             }
         }
-        let new = NewRows {
-            sort_keys: self.plan.order_by.keys(&mut self.converter, &rows)?,
-            tags: if self.updating { self.retracts.tags(&rows)? } else { Vec::new() },
-            batch: &rows,
-        };
-        let mut before = PreviousTop::default();
-        let mut changes = self.apply(&new, &partitions, &weights, &mut before);
-        let touched = self.touched.take();
-        if touched.is_empty() {
-            return Ok(());
-        }
-        self.store(&new, &partitions, &touched, next.is_some(), batch)?;
+        let Some((stored, changes)) = self.apply(&rows, &partitions, &weights)? else { return Ok(()) };
         // A restore must leave the log alone, because later chunks would precede the rewritten rows.
         let Some(next) = next else { return self.compact() };
-        changes.extend(self.changes(&touched, &before));
-        self.emit(&changes, next)?;
+        if self.spilled.as_ref().is_none_or(|spilled| !spilled.rows.all_wanted) {
+            self.log.push(match self.updating {
+                true => batch.clone(),
+                false => {
+                    let (_, columns, count) = stored.into_parts();
+                    let options = RecordBatchOptions::new().with_row_count(Some(count));
+                    RecordBatch::try_new_with_options(Arc::clone(&self.columns), columns, &options)?
+                }
+            });
+        }
+        let mut changes = &changes[..];
+        while !changes.is_empty() {
+            // The two halves of an update stay in one batch.
+            let splits_update = changes.get(PART_ROWS - 1).is_some_and(|last| last.weight < 0);
+            let (part, rest) = changes.split_at(changes.len().min(PART_ROWS - usize::from(splits_update)));
+            self.emit(part, next)?;
+            changes = rest;
+        }
         self.compact()?;
         if self.spilled.is_none() && self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
-    }
-
-    /// Applies a batch to the lists, and returns the retractions of unknown rows that are to be forwarded.
-    fn apply(
-        &mut self,
-        new: &NewRows<'_>,
-        partitions: &[usize],
-        weights: &Weights,
-        before: &mut PreviousTop,
-    ) -> Vec<Change> {
-        let passes_unknown: Vec<bool> = match self.forwards_unknown {
-            true => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
-            false => Vec::new(),
-        };
-        // Retractions come last, so that they find the rows of the same batch. The materializer follows the
-        // batch's order, or the retraction of a row that it does not know would remove that row's update.
-        let is_materializer = matches!(self.retracts, Retracts::EqualColumns(_));
-        let step = if is_materializer { 1 } else { partitions.len().max(1) };
-        let mut unknown = Vec::new();
-        for first in (0..partitions.len()).step_by(step) {
-            let rows = || (first..).zip(&partitions[first..first + step]);
-            for (row, partition) in rows() {
-                for _ in 0..changelog::weight(weights, row) {
-                    self.insert(row, *partition, new, before);
-                }
-            }
-            for (row, partition) in rows() {
-                for _ in changelog::weight(weights, row)..0 {
-                    if !self.remove(row, *partition, new, before) && passes_unknown.get(row) == Some(&true) {
-                        unknown.push(row);
-                    }
-                }
-            }
-        }
-        // An upsert needs no retraction, and a sink would cancel the two if they are equal.
-        unknown.retain(|row| !is_materializer || self.lists[partitions[*row]].is_empty());
-        unknown
-            .iter()
-            .map(|row| Change { row: (self.rows.len() + row) as u32, rank: 0, weight: -1 })
-            .collect()
-    }
-
-    /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.
-    fn insert(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) {
-        let (key, upto) = (new.sort_key(row), self.rank_end());
-        let newest_first = self.newest_first;
-        let stays_ahead = |known: &[u8]| if newest_first { known < key } else { known <= key };
-        let list = &self.lists[partition];
-        if !self.updating && list.len() >= upto {
-            let ranks_too_low = match list.last() {
-                Some(last) => stays_ahead(self.rows.sort_key(*last, new)),
-                None => true,
-            };
-            if ranks_too_low {
-                return;
-            }
-        }
-        self.touch(partition, before);
-        let rows = &self.rows;
-        let list = &mut self.lists[partition];
-        let at = list.partition_point(|number| stays_ahead(rows.sort_key(*number, new)));
-        list.insert(at, (rows.len() + row) as u32);
-        self.live += 1;
-        if !self.updating && list.len() > upto {
-            let last = list.pop();
-            self.live -= 1;
-            if let (Some(spilled), Some(last)) = (&mut self.spilled, last) {
-                spilled.mark_removed(last);
-            }
-        }
-    }
-
-    /// Returns whether the partition had the retracted row.
-    fn remove(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) -> bool {
-        self.touch(partition, before);
-        let list = &mut self.lists[partition];
-        let Some(retracted) = self.rows.find_retracted(&self.retracts, list, row, new) else { return false };
-        for row in list.drain(retracted) {
-            self.live -= 1;
-            self.spilled.iter_mut().for_each(|spilled| spilled.mark_removed(row));
-        }
-        true
-    }
-
-    fn touch(&mut self, partition: usize, before: &mut PreviousTop) {
-        if self.touched.mark(partition) {
-            before.starts.push(before.rows.len());
-            before.rows.extend_from_slice(self.top_rows(&self.lists[partition]));
-            if let Some(spilled) = &mut self.spilled {
-                spilled.unflushed_partitions.mark(partition);
-            }
-        }
-    }
-
-    /// Stores the batch's rows that the lists may refer to, and logs them if `should_log`.
-    fn store(
-        &mut self,
-        new: &NewRows<'_>,
-        partitions: &[usize],
-        touched: &[u32],
-        should_log: bool,
-        batch: &RecordBatch,
-    ) -> Result<()> {
-        let first = self.rows.len();
-        let should_log = should_log && !self.spilled.as_ref().is_some_and(|spilled| spilled.rows.all_wanted);
-        if self.updating {
-            // All rows are stored, so their provisional ids stay valid.
-            let all: Vec<u32> = (0..new.batch.num_rows() as u32).collect();
-            self.rows.push(new, &all, new.batch.columns().to_vec())?;
-            if let Some(spilled) = &mut self.spilled {
-                partitions.iter().for_each(|partition| spilled.mark_added(*partition));
-            }
-            if should_log {
-                self.log.push(batch.clone());
-            }
-            return Ok(());
-        }
-        let mut new_id = vec![u32::MAX; new.batch.num_rows()];
-        let mut listed = Vec::new();
-        for partition in touched {
-            for number in &self.lists[*partition as usize] {
-                if let Some(row) = (*number as usize).checked_sub(first) {
-                    listed.push(row as u32);
-                }
-            }
-        }
-        listed.sort_unstable();
-        if let Some(spilled) = &mut self.spilled {
-            listed.iter().for_each(|row| spilled.mark_added(partitions[*row as usize]));
-        }
-        listed.iter().enumerate().for_each(|(at, row)| new_id[*row as usize] = (first + at) as u32);
-        for partition in touched {
-            for number in &mut self.lists[*partition as usize] {
-                if let Some(row) = (*number as usize).checked_sub(first) {
-                    *number = new_id[row];
-                }
-            }
-        }
-        let rows = UInt32Array::from(listed);
-        let columns = new.batch.columns().iter().map(|column| Ok(take(column, &rows, None)?));
-        let columns = columns.collect::<Result<Vec<ArrayRef>>>()?;
-        self.rows.push(new, rows.values(), columns.clone())?;
-        if should_log {
-            let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
-            let schema = Arc::clone(&self.columns);
-            self.log.push(RecordBatch::try_new_with_options(schema, columns, &options)?);
-        }
-        Ok(())
-    }
-
-    /// Returns the difference between the previous and the current top rows, in order of arrival.
-    fn changes(&self, touched: &[u32], before: &PreviousTop) -> Vec<Change> {
-        let top_rows = |at: usize| self.top_rows(&self.lists[touched[at] as usize]);
-        // A rank's retraction and insertion form an update, so its partition's changes stay together.
-        let updates_ranks = (self.plan.with_rank || self.plan.fetch == 1) && is_updating(&self.plan.schema);
-        let mut order: Vec<usize> = (0..touched.len()).collect();
-        if updates_ranks {
-            order.sort_by_cached_key(|at| top_rows(*at).iter().copied().max());
-        }
-        let mut changes = Vec::new();
-        for at in order {
-            let end = before.starts.get(at + 1).copied().unwrap_or(before.rows.len());
-            let old = &before.rows[before.starts[at]..end];
-            match self.plan.with_rank {
-                true => changes_by_rank(old, top_rows(at), self.plan.skip, &mut changes),
-                false => changes_of_set(old, top_rows(at), &mut changes),
-            }
-        }
-        if !updates_ranks {
-            changes.sort_unstable_by_key(|change| (change.weight, change.row));
-        }
-        changes
     }
 
     fn emit(&self, changes: &[Change], next: &mut Next<'_>) -> Result<()> {
@@ -453,9 +263,7 @@ impl TopN {
         let mut new_id = vec![0; self.rows.len()];
         live.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
         self.rows.keep(&live)?;
-        for number in self.lists.iter_mut().flatten() {
-            *number = new_id[*number as usize];
-        }
+        self.lists.iter_mut().for_each(|list| list.renumber(0, &new_id));
         self.spilled.iter_mut().for_each(|spilled| spilled.keep_rows(&live));
         Ok(())
     }
@@ -478,7 +286,7 @@ impl TopN {
 
     /// Returns the live row ids in arrival order, each repeated by its multiplicity.
     fn live_rows_repeated(&self) -> Vec<u32> {
-        let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();
+        let mut live: Vec<u32> = self.lists.iter().flat_map(|list| list.iter_from(0)).collect();
         live.sort_unstable();
         live
     }
@@ -490,7 +298,7 @@ impl TopN {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let are_inline = !self.updating && self.rank_end() < INLINE_ROWS;
+        let are_inline = !self.updating && self.rank_end() <= INLINE_ROWS;
         let allocated = self.lists.len() * heap_bytes(size_of::<u32>()) + self.live * size_of::<u32>();
         let lists = self.lists.capacity() * size_of::<List>()
             + if are_inline { 0 } else { allocated }
@@ -503,6 +311,7 @@ impl TopN {
 impl Operator for TopN {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.sweep_expired()?;
+        self.spilled.iter_mut().for_each(|spilled| spilled.delay.count_input(batch.num_rows()));
         self.process(&batch, Some(next))?;
         self.reserve_or_spill()
     }
@@ -514,8 +323,10 @@ impl Operator for TopN {
     /// A plain `LIMIT` over insert-only input is final once it has enough rows.
     fn is_over(&self) -> bool {
         let plan = &self.plan;
-        let keeps_first =
-            !self.updating && !self.newest_first && plan.order_by.is_empty() && plan.partition_by.is_empty();
+        let keeps_first = !self.updating
+            && !self.rows.newest_first
+            && plan.order_by.is_empty()
+            && plan.partition_by.is_empty();
         keeps_first && self.lists.first().map_or(0, List::len) >= self.rank_end()
     }
 

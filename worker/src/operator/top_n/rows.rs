@@ -1,7 +1,7 @@
 //! The row storage of Top-N. Stored rows and rows of the current batch share one id space, so a new row can
 //! be ranked before it is copied.
 
-use std::ops::Range;
+use std::{cmp::Ordering, collections::BTreeSet, ops::Range};
 
 use arrow::{
     array::{ArrayRef, AsArray as _, RecordBatch},
@@ -11,7 +11,13 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
+use super::{list::List, sort_keys::SortKeys};
 use crate::state::{key_group::hashes, row_store::RowStore};
+
+/// A partition gets an index once a retraction does not find its row among this many ties.
+const SCANNED_TIES: usize = 16;
+/// What a row takes in an index of average load.
+const INDEX_ROW_BYTES: usize = 28;
 
 /// What a retraction removes from its partition.
 pub enum Retracts {
@@ -40,55 +46,30 @@ impl Retracts {
     }
 }
 
-/// Stored rows with their encoded sort keys.
+/// Stored rows with their encoded sort keys. Within a partition, ids are in order of arrival.
 pub struct RankedRows {
+    /// Whether a row ranks before the older rows that it ties with.
+    pub newest_first: bool,
+    pub sort_keys: SortKeys,
     rows: RowStore,
-    sort_keys: SortKeys,
     /// The result of [`Retracts::tags`]; empty for insert-only input.
     tags: Vec<u64>,
-}
-
-/// Encoded sort keys, back to back in one buffer.
-#[derive(Default)]
-struct SortKeys {
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-}
-
-impl SortKeys {
-    fn push(&mut self, key: &[u8]) {
-        self.bytes.extend_from_slice(key);
-        self.ends.push(self.bytes.len());
-    }
-
-    #[inline]
-    fn get(&self, number: usize) -> Option<&[u8]> {
-        let end = *self.ends.get(number)?;
-        Some(&self.bytes[number.checked_sub(1).map_or(0, |before| self.ends[before])..end])
-    }
-}
-
-/// The current batch. Its rows have provisional ids that follow those of the stored rows.
-pub struct NewRows<'a> {
-    pub batch: &'a RecordBatch,
-    /// `None` if there is no `ORDER BY`.
-    pub sort_keys: Option<Rows>,
-    /// The result of [`Retracts::tags`]; empty for insert-only input.
-    pub tags: Vec<u64>,
-}
-
-impl NewRows<'_> {
-    /// Returns the encoded sort key of the row at index `row`.
-    #[inline]
-    pub fn sort_key(&self, row: usize) -> &[u8] {
-        self.sort_keys.as_ref().map_or(&[], |keys| keys.row(row).data())
-    }
+    /// The tags and ids of the rows of partitions with many ties.
+    indexes: foldhash::HashMap<usize, BTreeSet<(u64, u32)>>,
+    indexed_rows: usize,
 }
 
 impl RankedRows {
     /// Creates an empty store for rows of `schema`.
-    pub fn new(schema: SchemaRef) -> Self {
-        Self { rows: RowStore::new(schema), sort_keys: SortKeys::default(), tags: Vec::new() }
+    pub fn new(schema: SchemaRef, newest_first: bool) -> Self {
+        Self {
+            newest_first,
+            sort_keys: SortKeys::default(),
+            rows: RowStore::new(schema),
+            tags: Vec::new(),
+            indexes: Default::default(),
+            indexed_rows: 0,
+        }
     }
 
     /// Returns the number of stored rows, including dead ones.
@@ -96,50 +77,85 @@ impl RankedRows {
         self.rows.count()
     }
 
-    /// Returns the sort key of a stored or new row.
+    /// Compares the ranks of two rows of one partition.
     #[inline]
-    pub fn sort_key<'a>(&'a self, number: u32, new: &'a NewRows<'_>) -> &'a [u8] {
-        match self.sort_keys.get(number as usize) {
-            Some(key) => key,
-            None => new.sort_key(number as usize - self.sort_keys.ends.len()),
+    pub fn compare(&self, left: u32, right: u32) -> Ordering {
+        let by_arrival = if self.newest_first { right.cmp(&left) } else { left.cmp(&right) };
+        self.sort_keys.compare(left, right).then(by_arrival)
+    }
+
+    /// Returns the number of rows in `list` that rank before `row`.
+    #[inline]
+    pub fn position(&self, list: &List, row: u32) -> usize {
+        list.partition_point(|other| self.compare(other, row).is_lt())
+    }
+
+    /// Adds an inserted row to its partition's index, if there is one.
+    pub fn index(&mut self, partition: usize, row: u32) {
+        if let Some(index) = self.indexes.get_mut(&partition) {
+            self.indexed_rows += usize::from(index.insert((self.tags[row as usize], row)));
         }
     }
 
-    /// Returns the part of a partition's sorted `list` that the batch's `row` retracts.
+    /// Drops the index of a partition that has expired.
+    pub fn drop_index(&mut self, partition: usize) {
+        self.indexed_rows -= self.indexes.remove(&partition).map_or(0, |index| index.len());
+    }
+
+    /// Returns the part of a partition's `list` that `row` retracts, which the caller must remove.
     pub fn find_retracted(
-        &self,
+        &mut self,
         retracts: &Retracts,
-        list: &[u32],
-        row: usize,
-        new: &NewRows<'_>,
+        partition: usize,
+        list: &List,
+        row: u32,
     ) -> Option<Range<usize>> {
+        let tag = |row: u32| self.tags[row as usize];
         if let Retracts::OldestInsertion = retracts {
-            return Some(0..list.len().min(self.tag(*list.first()?, new) as usize));
+            return Some(0..list.len().min(tag(list.get(0)?) as usize));
         }
-        if let Retracts::EqualColumns(_) = retracts {
-            let at = list.iter().rposition(|number| self.tag(*number, new) == new.tags[row])?;
-            return Some(at..at + 1);
+        let takes_last = matches!(retracts, Retracts::EqualColumns(_));
+        let is_tie = |other: &u32| self.sort_keys.compare(*other, row).is_eq();
+        if !self.indexes.contains_key(&partition) {
+            let first = list.partition_point(|other| self.sort_keys.compare(other, row).is_lt());
+            for step in 0..SCANNED_TIES {
+                let at = if takes_last { list.len().checked_sub(step + 1)? } else { first + step };
+                if tag(list.get(at).filter(is_tie)?) == tag(row) {
+                    return Some(at..at + 1);
+                }
+            }
+            let index: BTreeSet<_> = list.iter_from(0).map(|row| (tag(row), row)).collect();
+            self.indexed_rows += index.len();
+            self.indexes.insert(partition, index);
         }
-        let key = new.sort_key(row);
-        let first = list.partition_point(|number| self.sort_key(*number, new) < key);
-        let mut ties = list[first..].iter().take_while(|number| self.sort_key(**number, new) == key);
-        let at = first + ties.position(|number| self.tag(*number, new) == new.tags[row])?;
+        let mut equal =
+            self.indexes.get(&partition)?.range((tag(row), 0)..=(tag(row), u32::MAX)).map(|(_, row)| *row);
+        let found =
+            if self.newest_first == takes_last { equal.find(is_tie)? } else { equal.rfind(is_tie)? };
+        let at = self.position(list, found);
+        if list.get(at + 1) != Some(found) {
+            self.indexes.get_mut(&partition)?.remove(&(tag(row), found));
+            self.indexed_rows -= 1;
+        }
         Some(at..at + 1)
     }
 
-    fn tag(&self, number: u32, new: &NewRows<'_>) -> u64 {
-        let number = number as usize;
-        self.tags.get(number).copied().unwrap_or_else(|| new.tags[number - self.tags.len()])
+    /// Adds the sort keys and tags of a batch. [`Self::store`] or [`Self::unstage`] must follow.
+    pub fn stage(&mut self, sort_keys: Option<&Rows>, tags: &[u64]) {
+        sort_keys.into_iter().flatten().for_each(|key| self.sort_keys.push(key.data()));
+        self.tags.extend_from_slice(tags);
     }
 
-    /// Stores the given `rows` of the batch. `columns` must contain exactly those rows.
-    pub fn push(&mut self, new: &NewRows<'_>, rows: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
-        self.rows.push(columns, rows.len())?;
-        rows.iter().for_each(|row| self.sort_keys.push(new.sort_key(*row as usize)));
-        if !new.tags.is_empty() {
-            self.tags.extend(rows.iter().map(|row| new.tags[*row as usize]));
-        }
-        Ok(())
+    /// Drops the staged batch.
+    pub fn unstage(&mut self) {
+        self.sort_keys.keep_from(self.len(), &[]);
+        self.tags.truncate(self.len());
+    }
+
+    /// Stores the staged rows at the offsets `kept`, whose values are `columns`. Rows with tags must all be kept.
+    pub fn store(&mut self, kept: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
+        self.sort_keys.keep_from(self.len(), kept);
+        self.rows.push(columns, kept.len())
     }
 
     /// Gathers the stored rows that have the given ids.
@@ -147,23 +163,21 @@ impl RankedRows {
         self.rows.take(numbers)
     }
 
-    /// Keeps only the given rows, renumbered by their position in the slice.
+    /// Keeps only the given rows, renumbered by their position in the ascending slice. Drops all indexes.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
         self.rows.keep(numbers)?;
-        let old = std::mem::take(&mut self.sort_keys);
-        numbers
-            .iter()
-            .filter_map(|number| old.get(*number as usize))
-            .for_each(|key| self.sort_keys.push(key));
+        self.sort_keys.keep_from(0, numbers);
         if !self.tags.is_empty() {
             self.tags = numbers.iter().map(|number| self.tags[*number as usize]).collect();
         }
+        self.indexes = Default::default();
+        self.indexed_rows = 0;
         Ok(())
     }
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        let sort_keys = self.sort_keys.bytes.capacity() + self.sort_keys.ends.capacity() * size_of::<usize>();
-        self.rows.bytes() + sort_keys + self.tags.capacity() * size_of::<u64>()
+        let tags = self.tags.capacity() * size_of::<u64>() + self.indexed_rows * INDEX_ROW_BYTES;
+        self.rows.bytes() + self.sort_keys.bytes() + tags
     }
 }

@@ -17,7 +17,7 @@ use thalweg_plan::stream::changelog::with_weight;
 use super::{
     disk_state::SpilledPartitions,
     operator::{TopN, partition_keys},
-    rows::{NewRows, RankedRows},
+    rows::RankedRows,
 };
 use crate::state::{
     Snapshot,
@@ -64,7 +64,7 @@ impl TopN {
         let mut spilled = SpilledPartitions::new(on_disk, EvictionPolicy::new(disk), self.rows.len() as u64);
         spilled.disk_only_rows = std::mem::take(&mut self.live);
         self.spilled = Some(spilled);
-        self.rows = RankedRows::new(Arc::clone(&self.columns));
+        self.rows = RankedRows::new(Arc::clone(&self.columns), self.rows.newest_first);
         (self.lists, self.changed_ms) = (Vec::new(), Vec::new());
         Ok(())
     }
@@ -77,7 +77,7 @@ impl TopN {
         }
         let (mut kept, mut rows, mut positions) = (EntryBatch::default(), Vec::new(), Vec::new());
         for (position, partition) in (0u32..).zip(partitions) {
-            let mut list = self.lists[*partition].clone();
+            let mut list: Vec<u32> = self.lists[*partition].iter_from(0).collect();
             list.sort_unstable();
             for copies in list.chunk_by(u32::eq) {
                 rows.push(copies[0]);
@@ -89,7 +89,8 @@ impl TopN {
         kept.numbers = rows.iter().map(|row| u64::from(*row)).collect();
         kept.columns = self.rows.take(&rows)?;
         // The key table was one-way, so recompute each key from the partition's first row.
-        let firsts: Vec<u32> = partitions.iter().map(|partition| self.lists[*partition][0]).collect();
+        let firsts: Vec<u32> =
+            partitions.iter().filter_map(|partition| self.lists[*partition].get(0)).collect();
         let options = RecordBatchOptions::new().with_row_count(Some(firsts.len()));
         let firsts =
             RecordBatch::try_new_with_options(Arc::clone(&self.columns), self.rows.take(&firsts)?, &options)?;
@@ -136,34 +137,33 @@ impl TopN {
 
     /// Rebuilds the lists of partitions read from disk, and drops the expired ones.
     fn add_loaded(&mut self, missing: &[u32], Found { positions, rows }: Found) -> Result<()> {
-        let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let EntryBatch { numbers, columns, weights, changed_ms, .. } = rows;
         let (first, count) = (self.rows.len(), positions.len());
         let batch = RecordBatch::try_new(Arc::clone(&self.columns), columns)?;
-        let new = NewRows {
-            sort_keys: self.plan.order_by.keys(&mut self.converter, &batch)?,
-            tags: if self.updating { self.retracts.tags(&batch)? } else { Vec::new() },
-            batch: &batch,
-        };
-        let all: Vec<u32> = (0..count as u32).collect();
-        self.rows.push(&new, &all, batch.columns().to_vec())?;
-        let mut order = all;
-        order.sort_unstable_by_key(|row| {
-            let row = *row as usize;
-            (positions[row], new.sort_key(row), if self.newest_first { !numbers[row] } else { numbers[row] })
+        self.stage(&batch)?;
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let mut order: Vec<u32> = (0..count as u32).collect();
+        self.rows.store(&order, batch.columns().to_vec())?;
+        // A partition's rows are read in order of arrival, so their ids break ties.
+        order.sort_unstable_by(|left, right| {
+            let by_partition = positions[*left as usize].cmp(&positions[*right as usize]);
+            by_partition.then_with(|| self.rows.compare(first as u32 + left, first as u32 + right))
         });
         for row in order {
             let (row, number) = (row as usize, first as u32 + row);
             let times = usize::try_from(weights[row]).unwrap_or_default();
             let partition = missing[positions[row] as usize] as usize;
-            self.lists[partition].extend(std::iter::repeat_n(number, times));
+            let list = &mut self.lists[partition];
+            (0..times).for_each(|_| list.insert(list.len(), number));
             (self.live, spilled.disk_only_rows) =
                 (self.live + times, spilled.disk_only_rows.saturating_sub(times));
         }
         spilled.partition_of.extend(positions.iter().map(|position| missing[*position as usize]));
         spilled.numbers.extend(numbers);
         spilled.on_disk.resize(first + count, true);
-        missing.iter().for_each(|partition| spilled.missing[*partition as usize] = 0);
+        for partition in missing {
+            spilled.delay.count_loaded(std::mem::take(&mut spilled.missing[*partition as usize]) as usize);
+        }
         let Some(oldest_ms) = self.expiry.as_ref().map(StateTtl::oldest_ms) else { return Ok(()) };
         for (position, changed_ms) in positions.iter().zip(changed_ms) {
             self.changed_ms[missing[*position as usize] as usize] = changed_ms;
@@ -183,7 +183,8 @@ impl TopN {
             }
             any = true;
             self.live -= list.len();
-            list.drain(..).for_each(|row| spilled.mark_removed(row));
+            std::mem::take(list).iter_from(0).for_each(|row| spilled.mark_removed(row));
+            self.rows.drop_index(partition as usize);
             spilled.unflushed_partitions.mark(partition as usize);
         }
         any
@@ -202,10 +203,13 @@ impl TopN {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        match &self.spilled {
-            // `takes` reserves the memory if the budget and the pool allow it.
-            Some(spilled) if spilled.eviction.takes(&self.memory, bytes) => return Ok(()),
-            Some(_) => {}
+        match &mut self.spilled {
+            Some(SpilledPartitions { eviction, delay, .. }) => {
+                // `takes` reserves the memory if the budget and the pool allow it.
+                if eviction.takes(&self.memory, bytes) || delay.takes(&eviction.disk, &self.memory, bytes) {
+                    return Ok(());
+                }
+            }
             None => match self.overflow.reserve(&self.memory, bytes)? {
                 Some(disk) => self.move_to_disk(&disk)?,
                 None => return Ok(()),
@@ -258,11 +262,11 @@ impl TopN {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let partitions = spilled.unflushed_partitions.take();
         let mut weights = vec![0i64; self.rows.len()];
-        for row in partitions.iter().flat_map(|partition| &self.lists[*partition as usize]) {
-            weights[*row as usize] += 1;
+        for row in partitions.iter().flat_map(|partition| self.lists[*partition as usize].iter_from(0)) {
+            weights[row as usize] += 1;
             if self.expiry.is_some() {
                 // Each row stores its partition's update time, so all of them must be rewritten.
-                spilled.unflushed.mark(*row as usize);
+                spilled.unflushed.mark(row as usize);
             }
         }
         let mut rows = spilled.unflushed.take();

@@ -7,6 +7,8 @@
 //! A key's timers are part of its entry, so they are spilled and stored with it. The queues only say which key
 //! to look at when, and a restore builds them anew.
 
+pub mod spill_delay;
+pub mod evicted_entries;
 mod timers;
 mod entry;
 mod timer_queue;
