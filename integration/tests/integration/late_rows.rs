@@ -192,7 +192,7 @@ async fn over_aggregates_and_interval_joins_record_rows_behind_the_watermark() {
 
     let (before, dropped) = late.answer("SELECT v, LAG(v) OVER (PARTITION BY k ORDER BY ts) FROM bids").await;
     assert_eq!(before, ["1|", "2|", "3|1", "6|9", "9|3"]);
-    assert_eq!(dropped, expected_late("OverPartitions", &BEHIND_WATERMARK));
+    assert_eq!(dropped, expected_late("OverAggregate", &BEHIND_WATERMARK));
 
     let (near, dropped) = late
         .answer(

@@ -1,17 +1,19 @@
-//! Plans `OVER` aggregations that are ordered by event time.
+//! Plans `OVER` functions that are ordered by event time.
 
 use std::sync::Arc;
 
-use datafusion::logical_expr::{Expr, Window, WindowFunctionDefinition, expr::WindowFunctionParams};
+use datafusion::logical_expr::{
+    Expr, Window, WindowFrameUnits, WindowFunctionDefinition, expr::WindowFunction,
+};
+use thalweg_graph::{Options, job_graph::has_legacy_plan};
 use thalweg_plan::{
-    bare_expr::unaliased,
     exec::codec,
     stream::{OperatorKind, OverAggregateSpec},
 };
 
 use super::{
     arrival::calls,
-    over_by_arrival::is_incremental,
+    over_by_arrival::{as_aggregate, is_incremental},
     stream::Stream,
     translate::{Translator, internal},
     vertex::encode_columns,
@@ -22,23 +24,28 @@ impl Translator<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
+        let is_legacy = has_legacy_plan(&self.state.config().get_extension::<Options>().unwrap_or_default());
         if !self.legacy_state
-            && let Some(stream) = self.over_by_arrival(window, &input).await?
+            && let Some(stream) = self.over_by_arrival(window, &input, is_legacy).await?
         {
             return Ok(stream);
         }
-        let params = window.window_expr.iter().map(|expr| aggregate_params(expr, &input));
-        let Some(params) = params.collect::<Option<Vec<_>>>() else {
+        let running: Vec<_> =
+            calls(window).filter_map(|call| running_call(call, &input, is_legacy)).collect();
+        let Some(first) = calls(window).next().map(|call| &call.params) else {
             return self.over_partitions(window, input).await;
         };
-        let [first, others @ ..] = &params[..] else { return Err(internal("there is no window function")) };
-        if others.iter().any(|params| params.partition_by != first.partition_by) {
+        let is_shared = calls(window).all(|call| {
+            call.params.partition_by == first.partition_by
+                && call.params.order_by.get(1..) == first.order_by.get(1..)
+        });
+        if running.len() < window.window_expr.len() || !is_shared {
             return self.over_partitions(window, input).await;
         }
         let Some(time) = first.order_by.first().and_then(|sort| sort.expr.try_as_col()) else {
             return Err(internal("`OVER` lost its time column"));
         };
-        let plan = self.plan_of_calls(window, calls(window).cloned().collect()).await?;
+        let plan = self.plan_of_calls(window, running).await?;
         let keys = self.physical_all(&first.partition_by, &input)?;
         let encoded = keys.iter().map(codec::encode_expr).collect::<datafusion::error::Result<_>>();
         let spec = OverAggregateSpec {
@@ -65,20 +72,28 @@ impl Translator<'_> {
     }
 }
 
-/// Returns the parameters if `expr` is a plain aggregate over append-only input, ordered by event time, with
-/// a frame that ends at the current row. Its result is final once the watermark passes the row.
-fn aggregate_params<'e>(expr: &'e Expr, input: &Stream) -> Option<&'e WindowFunctionParams> {
-    let Expr::WindowFunction(function) = unaliased(expr) else { return None };
-    let params = &function.params;
-    let by_time = match &params.order_by[..] {
-        [sort] => sort.asc && matches!(&sort.expr, Expr::Column(column) if input.is_rowtime(column)),
-        _ => false,
-    };
-    let is_known = by_time
-        && !input.updating
-        && matches!(function.fun, WindowFunctionDefinition::AggregateUDF(_))
-        && params.filter.is_none()
-        && !params.distinct
-        && is_incremental(&params.window_frame);
-    is_known.then_some(params)
+/// Returns the call as a rank, or as an aggregate over a frame that ends at the current row, if it is ordered by
+/// the event time of append-only input. Its result is final once the watermark passes the row.
+fn running_call(call: &WindowFunction, input: &Stream, is_legacy: bool) -> Option<WindowFunction> {
+    let params = &call.params;
+    let (time, tie_breakers) = params.order_by.split_first()?;
+    let by_time = time.asc && matches!(&time.expr, Expr::Column(column) if input.is_rowtime(column));
+    if !by_time || input.updating || tie_breakers.iter().any(|key| input.reads_clock(&key.expr)) {
+        return None;
+    }
+    let is_aggregate = matches!(call.fun, WindowFunctionDefinition::AggregateUDF(_));
+    if is_aggregate && tie_breakers.is_empty() && params.filter.is_none() && !params.distinct {
+        return is_incremental(&params.window_frame).then(|| call.clone());
+    }
+    if is_legacy {
+        return None;
+    }
+    if !is_aggregate && matches!(call.fun.name(), "rank" | "dense_rank") {
+        return Some(call.clone());
+    }
+    // Rows leave a `RANGE` frame by their time alone.
+    as_aggregate(call.clone(), input, false).filter(|call| {
+        let frame = &call.params.window_frame;
+        tie_breakers.is_empty() || frame.units == WindowFrameUnits::Rows || frame.start_bound.is_unbounded()
+    })
 }

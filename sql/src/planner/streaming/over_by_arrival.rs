@@ -7,7 +7,8 @@ use datafusion::{
     common::ScalarValue,
     functions_aggregate::count::count_udaf,
     logical_expr::{
-        Window, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition,
+        ExprSchemable as _, Window, WindowFrame, WindowFrameBound, WindowFrameUnits,
+        WindowFunctionDefinition,
         expr::{NullTreatment, WindowFunction},
         lit,
     },
@@ -37,6 +38,7 @@ impl Translator<'_> {
         &mut self,
         window: &Window,
         input: &Stream,
+        is_legacy: bool,
     ) -> Result<Option<Stream>, PlanError> {
         let Some(first) = calls(window).next().map(|call| &call.params) else { return Ok(None) };
         let [time] = &first.order_by[..] else { return Ok(None) };
@@ -44,7 +46,7 @@ impl Translator<'_> {
         if input.updating || !is_shared || !time.asc || !input.reads_clock(&time.expr) {
             return Ok(None);
         }
-        let aggregates = calls(window).map(|call| as_aggregate(without_peers(call, input), input));
+        let aggregates = calls(window).map(|call| as_aggregate(without_peers(call, input), input, is_legacy));
         let Some(aggregates) = aggregates.collect() else { return Ok(None) };
         let plan = self.plan_of_calls(window, aggregates).await?;
 
@@ -74,10 +76,13 @@ impl Translator<'_> {
 }
 
 /// Expresses a call as an aggregate over a frame that ends at the current row, if that is possible.
-fn as_aggregate(
+pub(super) fn as_aggregate(
     WindowFunction { fun, mut params }: WindowFunction,
     input: &Stream,
+    is_legacy: bool,
 ) -> Option<WindowFunction> {
+    // The condition has moved into the argument.
+    params.filter.take_if(|filter| !is_legacy && **filter == lit(true));
     if fun.name().ends_with("_skipping_nulls") {
         params.null_treatment = Some(NullTreatment::IgnoreNulls);
     }
@@ -90,6 +95,12 @@ fn as_aggregate(
             params.window_frame = rows_preceding(Some(lag_offset(&params.args)?));
             params.args = shift_arguments(&params.args, &input.schema).ok()?;
             FrameValue::Lag.into_udaf()
+        }
+        ("lag_skipping_nulls", _) if !is_legacy && lag_offset(&params.args)? > 0 => {
+            params.window_frame = rows_preceding(None);
+            params.args = shift_arguments(&params.args, &input.schema).ok()?;
+            let result = params.args[0].get_type(&input.schema).ok()?;
+            (!result.is_nested() && !result.is_null()).then(|| FrameValue::Lag.into_udaf())?
         }
         ("first_value" | "first_value_skipping_nulls", _) => FrameValue::First.into_udaf(),
         ("last_value" | "last_value_skipping_nulls", _) => FrameValue::Last.into_udaf(),

@@ -9,7 +9,10 @@ use arrow::{
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
 
-use super::{Over, Shape, operator::FRAMES};
+use super::{
+    Over, Shape,
+    operator::{ENTRIES, FRAMES},
+};
 use crate::{
     evaluate::times::times,
     operator::traits::{Element, Next, Operator},
@@ -89,8 +92,12 @@ impl Operator for OverByArrival {
     }
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
-        for chunk in restored.chunks.iter().filter(|chunk| chunk.table == FRAMES) {
-            let rows = check_schema(&chunk.rows, &self.over.kept_schema)?;
+        for chunk in &restored.chunks {
+            let rows = match chunk.table {
+                FRAMES => check_schema(&chunk.rows, &self.over.kept_schema)?.clone(),
+                ENTRIES => self.over.rows_of_entries(check_schema(&chunk.rows, &self.over.entry_schema)?)?,
+                _ => continue,
+            };
             let latest_ms = max(times(rows.column(self.over.shape.keys.len()))?);
             self.latest_ms = self.latest_ms.max(latest_ms.unwrap_or(i64::MIN));
         }

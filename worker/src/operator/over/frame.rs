@@ -2,18 +2,21 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::Schema;
 use datafusion::{
     common::ScalarValue,
     error::{DataFusionError, Result},
+    functions_aggregate::count::count_udaf,
     logical_expr::{Accumulator, WindowFrame, WindowFrameBound, WindowFrameUnits},
     physical_expr::{
-        PhysicalExpr,
-        aggregate::AggregateFunctionExpr,
-        window::{PlainAggregateWindowExpr, SlidingAggregateWindowExpr, WindowExpr},
+        PhysicalExpr, PhysicalSortExpr,
+        aggregate::{AggregateExprBuilder, AggregateFunctionExpr},
+        expressions::lit,
+        window::{PlainAggregateWindowExpr, SlidingAggregateWindowExpr, StandardWindowExpr, WindowExpr},
     },
     physical_plan::{
         ExecutionPlan,
-        windows::{BoundedWindowAggExec, WindowAggExec},
+        windows::{BoundedWindowAggExec, WindowAggExec, WindowUDFExpr},
     },
 };
 
@@ -31,6 +34,30 @@ pub enum Frame {
 pub struct Function {
     pub aggregate: Arc<AggregateFunctionExpr>,
     pub frame: Frame,
+    /// Set for a rank, whose aggregate is `COUNT(1)`.
+    pub ranking: Option<Ranking>,
+    /// The sort keys after the time, which all functions of an operator share.
+    pub tie_breakers: Vec<PhysicalSortExpr>,
+}
+
+/// How a rank follows from a running count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ranking {
+    /// The count at the row's first peer.
+    Rank,
+    /// The count of first peers.
+    DenseRank,
+}
+
+impl Ranking {
+    fn of(expr: &Arc<dyn WindowExpr>) -> Option<Self> {
+        let function = expr.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
+        match function.as_any().downcast_ref::<WindowUDFExpr>()?.fun().name() {
+            "rank" => Some(Self::Rank),
+            "dense_rank" => Some(Self::DenseRank),
+            _ => None,
+        }
+    }
 }
 
 /// Extracts the functions from a plan whose root is a DataFusion window operator.
@@ -72,23 +99,12 @@ impl Frame {
         })
     }
 
-    /// Returns the index of the first row in the frame of `row`. `times` must be sorted.
-    pub fn first(self, times: &[i64], row: usize) -> usize {
+    /// Returns whether the frame includes a row that lies `rows` rows and `age_ms` before the current one.
+    #[inline]
+    pub fn reaches(self, rows: usize, age_ms: i64) -> bool {
         match self {
-            Frame::Rows(None) | Frame::Range(None) => 0,
-            Frame::Rows(Some(before)) => row.saturating_sub(before),
-            Frame::Range(Some(before)) => {
-                let from = times[row].saturating_sub(before);
-                times[..row].partition_point(|time| *time < from)
-            }
-        }
-    }
-
-    /// Returns the exclusive end index of the frame of `row`.
-    pub fn end(self, times: &[i64], row: usize) -> usize {
-        match self {
-            Frame::Rows(_) => row + 1,
-            Frame::Range(_) => row + times[row..].partition_point(|time| *time == times[row]),
+            Frame::Rows(length) => length.is_none_or(|length| rows <= length),
+            Frame::Range(length_ms) => length_ms.is_none_or(|length_ms| age_ms <= length_ms),
         }
     }
 
@@ -121,8 +137,15 @@ fn milliseconds(interval: &ScalarValue) -> Option<i64> {
 }
 
 impl Function {
-    /// Converts a window expression. Fails unless it is an aggregate with a supported frame.
+    /// Converts a window expression. Fails unless it is a rank, or an aggregate with a supported frame.
     pub fn of(expr: &Arc<dyn WindowExpr>) -> Result<Self> {
+        let tie_breakers = expr.order_by().iter().skip(1).cloned().collect();
+        let ranking = Ranking::of(expr);
+        if ranking.is_some() {
+            let count = AggregateExprBuilder::new(count_udaf(), vec![lit(1_i64)]).alias(expr.name());
+            let aggregate = Arc::new(count.schema(Arc::new(Schema::empty())).build()?);
+            return Ok(Self { aggregate, frame: Frame::Rows(None), ranking, tie_breakers });
+        }
         let any = expr.as_any();
         let plain = any.downcast_ref::<PlainAggregateWindowExpr>().map(|expr| expr.get_aggregate_expr());
         let sliding = any.downcast_ref::<SlidingAggregateWindowExpr>().map(|expr| expr.get_aggregate_expr());
@@ -132,7 +155,12 @@ impl Function {
                 expr.name()
             ))
         })?;
-        Ok(Self { aggregate: Arc::new(aggregate.clone()), frame: Frame::of(expr.get_window_frame())? })
+        Ok(Self {
+            aggregate: Arc::new(aggregate.clone()),
+            frame: Frame::of(expr.get_window_frame())?,
+            ranking,
+            tie_breakers,
+        })
     }
 
     /// Returns the argument expressions of the aggregate.

@@ -9,22 +9,26 @@ use arrow::{
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
 
-use super::{frame::Function, partitions::Partitions, spill::SpilledFrames};
+use super::{
+    checkpoint::Logs, entries::entry_schema, frame::Function, partitions::Partitions, spill::SpilledFrames,
+    tie_breakers::TieBreakers,
+};
 use crate::{
-    evaluate::times::sorted_by_time,
     late_rows::LateRows,
     operator::traits::{Next, Operator},
     state::{
-        Restored, Snapshot, StateChunk, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
-        key_group::key_groups, progress::Progress, sorted_runs::SortPosition,
+        Restored, Snapshot, encode_value, event_time_buffer::EventTimeBuffer, progress::Progress,
+        sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
 
-/// State table ids: rows that wait for the watermark, rows in frames, and accumulators of unbounded frames.
-const HELD: u16 = 0;
+/// State table ids: rows that wait for the watermark, rows in frames, accumulators of unbounded frames, and
+/// the entries of evicted keys.
+pub(super) const HELD: u16 = 0;
 pub(super) const FRAMES: u16 = 1;
-const STATES: u16 = 2;
+pub(super) const STATES: u16 = 2;
+pub(super) const ENTRIES: u16 = 3;
 
 /// Emits each row once, with the aggregates over its frames appended.
 pub struct Over {
@@ -32,7 +36,11 @@ pub struct Over {
     /// The schema of rows in frames: keys, time, arguments.
     pub(super) kept_schema: SchemaRef,
     /// The keys, then the accumulator state of each function with an unbounded frame.
-    state_schema: SchemaRef,
+    pub(super) state_schema: SchemaRef,
+    pub(super) entry_schema: SchemaRef,
+    tie_breakers: TieBreakers,
+    /// `None` if the next checkpoint must store all that is only in memory.
+    pub(super) logs: Option<Logs>,
     /// Rows that wait for the watermark.
     pub(super) held: EventTimeBuffer,
     pub(super) partitions: Partitions,
@@ -82,7 +90,11 @@ impl Over {
             }
         }
         let kept_schema = Arc::new(Schema::new(fields));
+        let tie_breakers = shape.functions.first().map_or(&[][..], |function| &function.tie_breakers);
         Ok(Self {
+            entry_schema: entry_schema(&states, &kept_schema.fields()[time..]),
+            tie_breakers: TieBreakers::new(tie_breakers, &shape.input)?,
+            logs: None,
             partitions: Partitions::new(&shape.functions, &kept_schema, time)?,
             kept_schema,
             state_schema: Arc::new(Schema::new(states)),
@@ -113,7 +125,8 @@ impl Over {
     /// Sorts and emits rows that the watermark has passed. Rows with a NULL time are dropped.
     fn sort_and_emit(&mut self, rows: Vec<RecordBatch>, next: &mut Next<'_>) -> Result<()> {
         let all = concat_batches(&self.shape.input, &rows)?;
-        self.aggregate(&sorted_by_time(&all, self.shape.time)?, next)
+        let sorted = self.tie_breakers.sort(&all, self.shape.time)?;
+        self.aggregate(&sorted, next)
     }
 
     /// Computes and emits the aggregates for rows that are sorted by time.
@@ -123,36 +136,24 @@ impl Over {
         }
         let inputs = self.evaluate_inputs(sorted)?;
         let numbers = self.partitions.intern(&inputs)?;
-        if !self.load(&inputs, &numbers)? {
+        if !self.load(&inputs, &numbers, true)? {
             for half in halves(&numbers) {
                 self.aggregate(&filter_record_batch(sorted, &half)?, next)?;
                 self.reserve_or_spill()?;
             }
             return Ok(());
         }
-        let columns = [sorted.columns(), &self.partitions.aggregate(&inputs, &numbers)?].concat();
-        next.rows(RecordBatch::try_new(Arc::clone(&self.shape.output), columns)?)
+        self.spilled.iter_mut().for_each(|spilled| spilled.delay.count_input(numbers.len()));
+        let ties = self.tie_breakers.keys(sorted)?;
+        let columns =
+            [sorted.columns(), &self.partitions.aggregate(&inputs, &numbers, ties.as_ref())?].concat();
+        next.rows_in_parts(&RecordBatch::try_new(Arc::clone(&self.shape.output), columns)?)
     }
 
     /// Drops state that no frame from `time_ms` on can include.
     pub(super) fn prune(&mut self, time_ms: i64) -> Result<()> {
         self.spilled.iter_mut().for_each(|spilled| spilled.prune(time_ms));
         self.partitions.prune(time_ms)
-    }
-
-    /// Builds the checkpoint chunk for the accumulators of unbounded frames.
-    fn state_chunk(&mut self) -> Result<Option<Arc<StateChunk>>> {
-        let Some(columns) = self.partitions.state()? else { return Ok(None) };
-        self.chunk(STATES, RecordBatch::try_new(Arc::clone(&self.state_schema), columns)?)
-    }
-
-    fn chunk(&self, table: u16, rows: RecordBatch) -> Result<Option<Arc<StateChunk>>> {
-        if rows.num_rows() == 0 {
-            return Ok(None);
-        }
-        let keys = &rows.columns()[..self.shape.keys.len()];
-        let groups = key_groups(keys, rows.num_rows(), self.key_groups)?;
-        Ok(Some(StateChunk::new(table, rows, groups)))
     }
 }
 
@@ -211,9 +212,7 @@ impl Operator for Over {
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot { value: Some(encode_value(&self.progress)), ..Snapshot::default() };
         self.held.snapshot(&mut snapshot)?;
-        self.spilled.iter().for_each(|spilled| spilled.rows.snapshot(&mut snapshot));
-        self.chunk(FRAMES, self.partitions.rows.unflushed()?)?.iter().for_each(|chunk| snapshot.chunk(chunk));
-        self.state_chunk()?.iter().for_each(|chunk| snapshot.chunk(chunk));
+        self.snapshot_keys(&mut snapshot)?;
         Ok(snapshot)
     }
 
@@ -225,17 +224,8 @@ impl Operator for Over {
         self.progress.restore(&restored.values)?;
         // A chunk-by-chunk restore ends with a call that has no chunks.
         let is_last = restored.chunks.is_empty();
-        for chunk in restored.chunks {
-            match chunk.table {
-                HELD => {
-                    check_schema(&chunk.rows, &self.shape.input)?;
-                    self.held.restore(chunk)?;
-                }
-                FRAMES => self.partitions.replay(check_schema(&chunk.rows, &self.kept_schema)?, false)?,
-                _ => self.partitions.restore(check_schema(&chunk.rows, &self.state_schema)?)?,
-            }
-        }
-        if is_last && self.spilled.as_ref().is_some_and(|spilled| !spilled.rows.is_empty()) {
+        self.restore_chunks(restored.chunks)?;
+        if is_last && self.has_spilled() {
             // A key in memory must have all its rows there. The restore may have spilled some of them, so
             // spill the rest.
             self.spill_keys()?;

@@ -6,7 +6,7 @@ use std::{collections::VecDeque, slice, sync::Arc};
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, ListArray, new_null_array},
     buffer::OffsetBuffer,
-    datatypes::Field,
+    datatypes::{Field, Int64Type},
     row::{OwnedRow, RowConverter, Rows, SortField},
 };
 use datafusion::error::Result;
@@ -25,6 +25,8 @@ pub enum Pick {
     Last,
     /// The value this many rows back, or else the third argument.
     Lag(usize),
+    /// `LAG` with `IGNORE NULLS`, over an unbounded frame. Its offset is positive.
+    LagSkippingNulls,
 }
 
 /// The values of each key's frame that can still be picked, oldest first.
@@ -47,7 +49,8 @@ impl Picks {
         let converter = RowConverter::new(vec![SortField::new(data_type)])?;
         Ok(Self {
             pick,
-            skips_nulls: matches!(pick, Pick::Min | Pick::Max) || function.aggregate.ignore_nulls(),
+            skips_nulls: matches!(pick, Pick::Min | Pick::Max | Pick::LagSkippingNulls)
+                || function.aggregate.ignore_nulls(),
             is_bounded: function.frame.is_bounded(),
             null: converter.convert_columns(&[null])?.row(0).owned(),
             converter,
@@ -64,13 +67,13 @@ impl Picks {
             Pick::Min => value < older,
             Pick::Max => value > older,
             Pick::Last => !self.is_bounded,
-            Pick::First | Pick::Lag(_) => false,
+            Pick::First | Pick::Lag(_) | Pick::LagSkippingNulls => false,
         };
         let values = &mut self.keys[key];
         while values.back().is_some_and(|older| supersedes(older)) {
             self.spare = values.pop_back().unwrap_or_default();
         }
-        if self.is_bounded || values.is_empty() {
+        if self.is_bounded || values.is_empty() || matches!(self.pick, Pick::LagSkippingNulls) {
             value.clone_into(&mut self.spare);
             values.push_back(std::mem::take(&mut self.spare));
         }
@@ -86,7 +89,7 @@ impl Picks {
     fn picked(&self, key: usize) -> Option<&Vec<u8>> {
         let values = &self.keys[key];
         match self.pick {
-            Pick::Min | Pick::Max | Pick::First => values.front(),
+            Pick::Min | Pick::Max | Pick::First | Pick::LagSkippingNulls => values.front(),
             Pick::Last => values.back(),
             Pick::Lag(offset) => values.iter().nth_back(offset),
         }
@@ -107,6 +110,16 @@ impl Running for Picks {
         let defaults = slide.added.get(2).map(|defaults| self.encode(defaults)).transpose()?;
         let (parser, mut results) = (self.converter.parser(), self.converter.empty_rows(slide.keys.len(), 0));
         for (row, key) in slide.keys.iter().enumerate() {
+            if let (Pick::LagSkippingNulls, Some(defaults)) = (self.pick, &defaults) {
+                let offset = slide.added[1].as_primitive::<Int64Type>().value(row) as usize;
+                let value = self.picked(*key).filter(|_| self.keys[*key].len() == offset);
+                results.push(value.map_or(defaults.row(row), |value| parser.parse(value)));
+                self.add(*key, added.row(row).data());
+                if self.keys[*key].len() > offset {
+                    self.spare = self.keys[*key].pop_front().unwrap_or_default();
+                }
+                continue;
+            }
             slide.dropped_by(row).for_each(|row| self.remove(*key, dropped.row(row).data()));
             self.add(*key, added.row(row).data());
             results.push(match (self.picked(*key), &defaults) {
@@ -121,12 +134,13 @@ impl Running for Picks {
     /// `MIN` and `MAX` store their value. The others store a list, which is empty before the first value.
     fn state(&mut self, keys: &[usize]) -> Result<Vec<ArrayRef>> {
         let parser = self.converter.parser();
-        let values = keys.iter().map(|key| self.picked(*key).map(|value| parser.parse(value)));
         if matches!(self.pick, Pick::Min | Pick::Max) {
+            let values = keys.iter().map(|key| self.picked(*key).map(|value| parser.parse(value)));
             return Ok(self.converter.convert_rows(values.map(|value| value.unwrap_or(self.null.row())))?);
         }
         let offsets = OffsetBuffer::from_lengths(keys.iter().map(|key| self.keys[*key].len()));
-        let values = self.converter.convert_rows(values.flatten())?.remove(0);
+        let values = keys.iter().flat_map(|key| &self.keys[*key]).map(|value| parser.parse(value));
+        let values = self.converter.convert_rows(values)?.remove(0);
         let field = Arc::new(Field::new_list_field(values.data_type().clone(), true));
         Ok(vec![Arc::new(ListArray::try_new(field, offsets, values, None)?)])
     }
@@ -136,6 +150,7 @@ impl Running for Picks {
         let values = self.encode(lists.map_or(&state[0], ListArray::values))?;
         let offset = |row: usize| lists.map_or(row, |lists| lists.value_offsets()[row] as usize);
         for (row, key) in keys.iter().enumerate() {
+            self.keys[*key].clear();
             (offset(row)..offset(row + 1)).for_each(|at| self.add(*key, values.row(at).data()));
         }
         Ok(())

@@ -42,8 +42,18 @@ pub trait Running: Send {
     /// Returns the state of unbounded frames, in the layout of the function's own accumulator.
     fn state(&mut self, keys: &[usize]) -> Result<Vec<ArrayRef>>;
 
-    /// Restores the result of [`Self::state`].
+    /// Returns what a restore needs on top of the state that was last returned for these keys.
+    fn changed_state(&mut self, keys: &[usize]) -> Result<Vec<ArrayRef>> {
+        self.state(keys)
+    }
+
+    /// Restores the result of [`Self::state`] or [`Self::changed_state`], over any earlier state of the keys.
     fn restore(&mut self, keys: &[usize], state: &[ArrayRef]) -> Result<()>;
+
+    /// Returns the size of the distinct values that the function keeps.
+    fn value_bytes(&self) -> usize {
+        0
+    }
 }
 
 /// Runs any aggregate, with one DataFusion accumulator per key.

@@ -30,7 +30,12 @@ fn over(frames: [Frame; 3], disk: Option<&LocalDisk>) -> Any {
     let rows = schema(&["k", "v"], "t");
     let function = |udaf: Arc<AggregateUDF>, frame| {
         let made = AggregateExprBuilder::new(udaf, vec![col("v", &rows).unwrap()]).schema(rows.clone());
-        Function { aggregate: Arc::new(made.alias("a").build().unwrap()), frame }
+        Function {
+            aggregate: Arc::new(made.alias("a").build().unwrap()),
+            frame,
+            ranking: None,
+            tie_breakers: Vec::new(),
+        }
     };
     let [a, b, c] = frames;
     let functions = vec![function(max_udaf(), a), function(sum_udaf(), b), function(count_udaf(), c)];

@@ -1,7 +1,7 @@
 //! General `OVER` functions, evaluated by running a DataFusion window plan on the affected partitions.
 //!
-//! [`SettledOver`] handles functions that only look backwards in event time, such as `LAG`. It emits each row
-//! once, after the watermark has passed it.
+//! [`SettledOver`] handles functions that only look backwards in event time but have no running form, such as
+//! those with `EXCLUDE`, and legacy plans. It emits each row once, after the watermark has passed it.
 //!
 //! [`OverPartitions`] handles all others. It emits rows immediately and updates them later. It stores the
 //! rows exactly as emitted in order to retract them, because a recomputation may order ties differently.

@@ -178,7 +178,7 @@ impl Operator for OverPartitions {
             self.partitions.all()?.into_iter().for_each(|part| self.log.push(part));
         }
         self.resize()?;
-        next.rows(changes)
+        next.rows_in_parts(&changes)
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
