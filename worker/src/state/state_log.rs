@@ -32,6 +32,7 @@ pub struct StateLog {
     released: Option<Vec<ChunkId>>,
     /// The chunks held in memory.
     chunks: Vec<Arc<StateChunk>>,
+    chunk_bytes: usize,
     /// Whether `chunks` has a restored chunk that this job's checkpoint files lack.
     has_unstored: bool,
     /// Changes that wait on the local disk for the next snapshot.
@@ -49,6 +50,7 @@ impl StateLog {
             table,
             released: None,
             chunks: Vec::new(),
+            chunk_bytes: 0,
             has_unstored: false,
             spilled: Vec::new(),
             fresh: Vec::new(),
@@ -89,7 +91,7 @@ impl StateLog {
         // their order.
         match self.released.as_mut().filter(|_| self.chunks.is_empty()) {
             Some(released) => released.push(chunk.id()),
-            None => self.chunks.push(chunk),
+            None => self.hold(chunk),
         }
     }
 
@@ -100,7 +102,7 @@ impl StateLog {
             return self.restore(chunk);
         }
         self.rows += chunk.rows.num_rows();
-        self.chunks.push(chunk);
+        self.hold(chunk);
         self.has_unstored = true;
     }
 
@@ -109,6 +111,7 @@ impl StateLog {
     /// one.
     #[must_use]
     pub fn release(&mut self) -> bool {
+        self.chunk_bytes = 0;
         let held = self.chunks.drain(..).filter(|chunk| chunk.rows.num_rows() > 0);
         self.released.get_or_insert_default().extend(held.map(|chunk| chunk.id()));
         let is_intact = !self.has_unstored;
@@ -160,6 +163,7 @@ impl StateLog {
 
     /// Discards the log. The caller must supply the full state before the next snapshot.
     pub fn clear(&mut self) {
+        self.chunk_bytes = 0;
         self.chunks.clear();
         self.released.iter_mut().for_each(Vec::clear);
         self.spilled.clear();
@@ -171,13 +175,13 @@ impl StateLog {
     /// they are assumed to share buffers with the operator's rows.
     pub fn bytes(&self) -> usize {
         let pending = self.released.as_ref().map(|_| self.fresh_bytes);
-        self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + pending.unwrap_or_default()
+        self.chunk_bytes + pending.unwrap_or_default()
     }
 
     /// Returns the memory used, if pending batches share no buffers with the operator's rows. A row store
     /// copies rows when it merges or compacts its blocks.
     pub fn unshared_bytes(&self) -> usize {
-        self.chunks.iter().map(|chunk| chunk.bytes()).sum::<usize>() + self.fresh_bytes
+        self.chunk_bytes + self.fresh_bytes
     }
 
     /// Adds the whole log to `snapshot`, referring to released chunks by id. `keys` extracts a batch's key
@@ -195,14 +199,20 @@ impl StateLog {
             snapshot.on_disk.push(spilled);
         }
         let fresh = self.take_fresh(groups, keys)?;
-        self.chunks.extend(fresh);
+        fresh.into_iter().for_each(|chunk| self.hold(chunk));
         self.has_unstored = false;
         self.chunks.iter().for_each(|chunk| snapshot.chunk(chunk));
         if let Some(released) = &mut self.released {
+            self.chunk_bytes = 0;
             let given = self.chunks.drain(..).filter(|chunk| chunk.rows.num_rows() > 0);
             released.extend(given.map(|chunk| chunk.id()));
         }
         Ok(())
+    }
+
+    fn hold(&mut self, chunk: Arc<StateChunk>) {
+        self.chunk_bytes += chunk.bytes();
+        self.chunks.push(chunk);
     }
 
     /// Drains the pending changes into chunks.

@@ -457,6 +457,16 @@ async fn the_check_of_an_xor_operand_is_no_part_of_the_state() {
     assert!(meanings.contains("BIT_XOR") && !meanings.contains("xor_operand"), "{meanings}");
 }
 
+#[tokio::test]
+async fn stored_partitions_keep_their_over_operator() {
+    for call in ["ROW_NUMBER()", "RANK()", "LAG(num)", "COUNT(DISTINCT num)"] {
+        let query = format!("SELECT {call} OVER (PARTITION BY item ORDER BY ts) FROM sales");
+        let running = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
+        assert!(format!("{:?}", plan(&query).await.state_meanings()).contains("OverAggregate"), "{query}");
+        assert!(needs_legacy_plan(&running, &query).await, "{query}");
+    }
+}
+
 async fn needs_legacy_plan(running: &JobGraph, script: &str) -> bool {
     rescaled(running, script).await.options.get(&options::LEGACY_PLAN).unwrap()
 }

@@ -61,7 +61,7 @@ impl Moves {
 /// Returns the updates of the ranks `top`, given the result of [`Moves::net`]. From `[a, b]` to `[c, a]`, both
 /// ranks are updated. A partition's updates stay together, at the place of its newest row.
 pub fn by_rank(mut moves: Vec<Change>, lists: &[List], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
-    let mut changes = Vec::with_capacity(moves.len());
+    let mut changes = Vec::with_capacity(2 * moves.len());
     moves.sort_unstable_by_key(|change| change.partition);
     let mut partitions: Vec<_> =
         moves.chunk_by_mut(|left, right| left.partition == right.partition).collect();
@@ -91,7 +91,9 @@ fn update_ranks(
         if earlier == at {
             // No row has shifted up to the next move.
             let Some(next) = moves.first() else { return };
-            at = at.max(rows.position(list, next.row).min(top.end));
+            if top_row(at) != Some(next.row) {
+                at = at.max(rows.position(list, next.row).min(top.end));
+            }
             earlier = at;
         }
         let before = loop {
@@ -123,6 +125,7 @@ fn update_ranks(
 }
 
 /// Adds the replacement of the row at a rank, unless it is the same row.
+#[inline]
 pub fn push_update(
     partition: u32,
     rank: usize,

@@ -78,7 +78,7 @@ impl RankedRows {
     }
 
     /// Compares the ranks of two rows of one partition.
-    #[inline]
+    #[inline(always)]
     pub fn compare(&self, left: u32, right: u32) -> Ordering {
         let by_arrival = if self.newest_first { right.cmp(&left) } else { left.cmp(&right) };
         self.sort_keys.compare(left, right).then(by_arrival)

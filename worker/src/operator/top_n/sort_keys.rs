@@ -32,12 +32,13 @@ impl SortKeys {
     }
 
     /// Compares the keys of two rows.
-    #[inline]
+    #[inline(always)]
     pub fn compare(&self, left: u32, right: u32) -> Ordering {
         #[cfg(test)]
         self.comparisons.set(self.comparisons.get() + 1);
-        let order = self.heads.get(left as usize).cmp(&self.heads.get(right as usize));
-        if self.ends.is_empty() { order } else { order.then_with(|| self.tail(left).cmp(self.tail(right))) }
+        let head = |row: u32| self.heads.get(row as usize).copied().unwrap_or_default();
+        let order = head(left).cmp(&head(right));
+        if self.ends.is_empty() || order.is_ne() { order } else { self.compare_tails(left, right) }
     }
 
     /// Of the rows from id `first` on, keeps those at the offsets `kept`.
@@ -72,6 +73,11 @@ impl SortKeys {
             self.ends.push(self.tails.len());
         }
         self.heads.push(head);
+    }
+
+    #[inline(never)]
+    fn compare_tails(&self, left: u32, right: u32) -> Ordering {
+        self.tail(left).cmp(self.tail(right))
     }
 
     fn tail(&self, row: u32) -> &[u8] {

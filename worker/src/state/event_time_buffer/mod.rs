@@ -6,7 +6,7 @@
 //!
 //! Rows with the same time and key are released in order of arrival: those on disk are always the older ones.
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
 use arrow::{
     array::{Array as _, BooleanArray, RecordBatch, TimestampMillisecondArray},
@@ -35,9 +35,7 @@ pub struct EventTimeBuffer {
     table: u16,
     key_groups: u16,
     /// The batches in memory.
-    parts: Vec<Part>,
-    /// The earliest time in memory, or `i64::MAX` if there are no rows.
-    first_ms: i64,
+    parts: VecDeque<Part>,
     bytes: usize,
     /// `None` if all rows stay in memory.
     spilled: Option<SortedRuns>,
@@ -48,6 +46,8 @@ struct Part {
     bytes: usize,
     first_ms: i64,
     last_ms: i64,
+    /// The earliest time in this and all later parts, at which a search for due rows stops.
+    earliest_ms: i64,
     /// Whether the rows are sorted by time.
     is_sorted: bool,
     /// The chunk from an earlier snapshot, reused so that the rows are stored only once.
@@ -65,7 +65,15 @@ impl Part {
             range = Some((first.min(time), last.max(time)));
         }
         let bytes = batch_bytes(&rows);
-        Ok(range.map(|(first_ms, last_ms)| Self { rows, bytes, first_ms, last_ms, is_sorted, chunk: None }))
+        Ok(range.map(|(first_ms, last_ms)| Self {
+            rows,
+            bytes,
+            first_ms,
+            last_ms,
+            earliest_ms: first_ms,
+            is_sorted,
+            chunk: None,
+        }))
     }
 
     /// Splits the batch into the rows at or before `until_ms` and the later ones.
@@ -90,7 +98,7 @@ impl EventTimeBuffer {
     /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
-        Self { order, table, key_groups, parts: Vec::new(), first_ms: i64::MAX, bytes: 0, spilled: None }
+        Self { order, table, key_groups, parts: VecDeque::new(), bytes: 0, spilled: None }
     }
 
     /// Enables spilling to `disk`.
@@ -167,7 +175,7 @@ impl EventTimeBuffer {
     pub fn spill(&mut self) -> Result<()> {
         let Some(spilled) = self.spilled.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
         spilled.spill([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
-        (self.first_ms, self.bytes) = (i64::MAX, 0);
+        self.bytes = 0;
         Ok(())
     }
 
@@ -176,7 +184,7 @@ impl EventTimeBuffer {
     /// no rows are due.
     pub fn reach(&mut self, until_ms: i64) -> Result<Option<SortPosition>> {
         let end = SortPosition::end_of(until_ms);
-        let in_memory = (self.first_ms <= until_ms).then_some(end);
+        let in_memory = (self.first_ms() <= until_ms).then_some(end);
         let Some(spilled) = &self.spilled else { return Ok(in_memory) };
         let at_once_bytes = spilled.step_bytes().max(spilled.disk().at_once_bytes());
         match spilled.bytes_to(end) {
@@ -191,10 +199,8 @@ impl EventTimeBuffer {
 
     /// Returns the size of the batches in memory that have rows at or before `until_ms`.
     fn due_bytes(&self, until_ms: i64) -> usize {
-        if self.first_ms > until_ms {
-            return 0;
-        }
-        self.parts.iter().filter(|part| part.first_ms <= until_ms).map(|part| part.bytes).sum()
+        let parts = self.parts.iter().take_while(|part| part.earliest_ms <= until_ms);
+        parts.filter(|part| part.first_ms <= until_ms).map(|part| part.bytes).sum()
     }
 
     /// Removes and returns the rows up to and including `upto`.
@@ -207,9 +213,9 @@ impl EventTimeBuffer {
         if let Some(spilled) = &mut self.spilled {
             let from_disk = spilled.take(upto)?;
             taken.splice(..0, from_disk.rows);
-            let newer = self.parts.len();
-            from_disk.rest.into_iter().try_for_each(|rest| self.hold(rest))?;
-            self.parts.rotate_left(newer);
+            for rest in from_disk.rest.into_iter().rev() {
+                Part::of(rest, self.order.time)?.into_iter().for_each(|part| self.keep_as_oldest(part));
+            }
         }
         Ok(taken)
     }
@@ -220,23 +226,23 @@ impl EventTimeBuffer {
     }
 
     fn take_from_memory(&mut self, until_ms: i64) -> Result<Vec<RecordBatch>> {
-        if self.first_ms > until_ms {
-            return Ok(Vec::new());
-        }
         let mut taken = Vec::new();
-        for part in std::mem::take(&mut self.parts) {
+        let mut waiting = Vec::new();
+        while self.first_ms() <= until_ms
+            && let Some(part) = self.parts.pop_front()
+        {
+            self.bytes -= part.bytes;
             if part.last_ms <= until_ms {
                 taken.push(part.rows);
             } else if part.first_ms > until_ms {
-                self.parts.push(part);
+                waiting.push(part);
             } else {
                 let (due, rest) = part.split(until_ms, self.order.time)?;
                 taken.push(due);
-                self.parts.extend(Part::of(rest, self.order.time)?);
+                waiting.extend(Part::of(rest, self.order.time)?);
             }
         }
-        self.first_ms = self.parts.iter().map(|part| part.first_ms).min().unwrap_or(i64::MAX);
-        self.bytes = self.parts.iter().map(|part| part.bytes).sum();
+        waiting.into_iter().rev().for_each(|part| self.keep_as_oldest(part));
         Ok(taken)
     }
 
@@ -294,9 +300,21 @@ impl EventTimeBuffer {
     }
 
     fn keep(&mut self, part: Part) {
-        self.first_ms = self.first_ms.min(part.first_ms);
+        for older in self.parts.iter_mut().rev().take_while(|older| older.earliest_ms > part.first_ms) {
+            older.earliest_ms = part.first_ms;
+        }
         self.bytes += part.bytes;
-        self.parts.push(part);
+        self.parts.push_back(part);
+    }
+
+    fn keep_as_oldest(&mut self, part: Part) {
+        self.bytes += part.bytes;
+        self.parts.push_front(Part { earliest_ms: part.first_ms.min(self.first_ms()), ..part });
+    }
+
+    /// Returns the earliest time in memory, or `i64::MAX` if there are no rows.
+    fn first_ms(&self) -> i64 {
+        self.parts.front().map_or(i64::MAX, |part| part.earliest_ms)
     }
 }
 
