@@ -18,6 +18,7 @@ use thalweg_graph::source::Split;
 use thalweg_plan::exec::ConnectorScan;
 
 use crate::error::Result;
+pub use crate::fetch_interval::FetchInterval;
 
 /// The arguments for opening a scan.
 pub struct OpenScan<'a> {
@@ -88,8 +89,22 @@ pub trait SourceReader: Send {
         Ok(())
     }
 
+    /// Called before the first event if the job prefers fuller batches. Whenever the reader has caught up, it
+    /// should then read nothing until [`FetchInterval::next_fetch`].
+    fn set_fetch_interval(&mut self, _interval: FetchInterval) {}
+
+    /// Returns whether the reader has emitted all rows that it knows of. With a fetch interval, the task then
+    /// flushes its output, so that these rows do not wait twice.
+    fn has_caught_up(&self) -> bool {
+        false
+    }
+
     /// Waits for the next event, or returns `None` at the end of the input. Must be cancel safe.
     async fn next(&mut self) -> Result<Option<SourceEvent>>;
+
+    /// Asks for at most `rows` in each further batch, which is from 1 to [`OpenReader::batch_rows`]. A barrier
+    /// waits for a whole batch, so a reader that ignores this delays checkpoints behind a slow sink.
+    fn limit_batch_rows(&mut self, _rows: usize) {}
 
     /// Returns the positions just after the events returned so far, for all started splits, including
     /// finished ones.

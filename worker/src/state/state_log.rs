@@ -32,6 +32,7 @@ pub struct StateLog {
     released: Option<Vec<ChunkId>>,
     /// The chunks held in memory.
     chunks: Vec<Arc<StateChunk>>,
+    /// Their size, which operators ask for after every batch.
     chunk_bytes: usize,
     /// Whether `chunks` has a restored chunk that this job's checkpoint files lack.
     has_unstored: bool,
