@@ -56,7 +56,7 @@ impl TopN {
         }
         let mut changes = match edits.moves.map(|moves| moves.net(kept, partitions)) {
             Some(moves) if self.plan.with_rank => {
-                by_rank(moves, &self.lists, &self.rows, &(self.plan.skip..self.rank_end()))
+                by_rank(&moves, &self.lists, &self.rows, &(self.plan.skip..self.rank_end()))
             }
             Some(moves) => moves,
             None => self.replacements(&touched, &edits.previous),

@@ -60,16 +60,23 @@ impl Moves {
 
 /// Returns the updates of the ranks `top`, given the result of [`Moves::net`]. From `[a, b]` to `[c, a]`, both
 /// ranks are updated. A partition's updates stay together, at the place of its newest row.
-pub fn by_rank(mut moves: Vec<Change>, lists: &[List], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
+pub fn by_rank(moves: &[Change], lists: &[List], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
     let mut changes = Vec::with_capacity(2 * moves.len());
-    moves.sort_unstable_by_key(|change| change.partition);
-    let mut partitions: Vec<_> =
-        moves.chunk_by_mut(|left, right| left.partition == right.partition).collect();
-    partitions.sort_by_cached_key(|moves| moves.iter().filter(|it| it.weight > 0).map(|it| it.row).max());
-    for moves in partitions {
-        moves.sort_unstable_by(|left, right| rows.compare(left.row, right.row));
-        let list = &lists[moves[0].partition as usize];
-        update_ranks(moves, list, rows, top.start..top.end.min(list.len()), &mut changes);
+    // Links the moves of each partition, which is cheaper than sorting them.
+    let mut lasts = foldhash::HashMap::with_capacity_and_hasher(moves.len(), Default::default());
+    let previous: Vec<Option<u32>> =
+        (0..).zip(moves).map(|(at, change)| lasts.insert(change.partition, at)).collect();
+    let mut is_last = vec![true; moves.len()];
+    previous.iter().flatten().for_each(|at| is_last[*at as usize] = false);
+    let mut own = Vec::new();
+    for last in (0..moves.len() as u32).filter(|at| is_last[*at as usize]) {
+        own.clear();
+        own.extend(
+            std::iter::successors(Some(last), |at| previous[*at as usize]).map(|at| moves[at as usize]),
+        );
+        own.sort_unstable_by(|left, right| rows.compare(left.row, right.row));
+        let list = &lists[own[0].partition as usize];
+        update_ranks(&own, list, rows, top.start..top.end.min(list.len()), &mut changes);
     }
     changes
 }
