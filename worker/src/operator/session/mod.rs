@@ -6,7 +6,6 @@
 //! the watermark reaches `window_end`, 1 ms after its `window_time`. The operator delays the watermark by 1
 //! ms so that its output is not late.
 
-mod keys;
 mod encoded_rows;
 mod stored_key;
 mod sessions;
@@ -19,5 +18,4 @@ mod restore;
 mod tests;
 
 pub use content::Content;
-pub use keys::Keys;
 pub use operator::{SessionWindows, Shape};
