@@ -80,7 +80,9 @@ def measure(jobs: Jobs, query: str, pace: Pace) -> list[Usage]:
         percentiles = statistics.quantiles(delays, n=100)
         return f"{percentiles[49]:.0f} / {percentiles[98]:.0f}"
 
-    return [Usage(cores[n], resident[n], latency(engine) if sinks else "") for n, engine in enumerate(ENGINES)]
+    return [
+        Usage(cores[n], resident[n], latency(engine) if sinks else "") for n, engine in enumerate(ENGINES)
+    ]
 
 
 def require_progress(jobs: Jobs, topic: str, rate: int, elapsed_s: int) -> None:
