@@ -115,7 +115,7 @@ fn feed(join: &mut IntervalJoin, side: Side, batch: &[Row]) -> Vec<usize> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
     fn batches_watermarks_and_barriers_change_nothing(

@@ -154,7 +154,9 @@ impl Retention {
 /// The ids of rows by key hash and time.
 #[derive(Default)]
 pub(super) struct TimeIndex {
-    keys: HashTable<(u64, Entries)>,
+    /// The low half of each hash, and its position in `keys`. Small slots make the table cheap to grow.
+    slots: HashTable<(u32, u32)>,
+    keys: Vec<(u64, Entries)>,
     entries: usize,
 }
 
@@ -162,8 +164,12 @@ impl TimeIndex {
     /// Adds rows with consecutive ids.
     pub fn insert(&mut self, rows: &HashedRows, first_id: u64) {
         for ((hash, time), id) in rows.hashes.iter().zip(rows.times.iter()).zip(first_id..) {
-            let slot = self.keys.entry(table_hash(*hash), |key| key.0 == *hash, |key| table_hash(key.0));
-            slot.or_insert_with(|| (*hash, Entries::List(SmallVec::new()))).into_mut().1.insert((*time, id));
+            if let Some(key) = self.position(*hash) {
+                self.keys[key].1.insert((*time, id));
+            } else {
+                self.keys.push((*hash, Entries::List(SmallVec::from_buf([(*time, id)]))));
+                self.add_slot(self.keys.len() - 1);
+            }
         }
         self.entries += rows.hashes.len();
     }
@@ -180,12 +186,10 @@ impl TimeIndex {
         let mut positions = Vec::new();
         let mut ids = Vec::new();
         for (row, hash) in rows.hashes.iter().enumerate().skip(cursor.row) {
-            let Some((_, entries)) = self.keys.find(table_hash(*hash), |key| key.0 == *hash) else {
-                continue;
-            };
+            let Some(key) = self.position(*hash) else { continue };
             let (first_ms, last_ms) = bounds.matching(&(rows.times[row]..=rows.times[row])).into_inner();
             let first = cursor.entry.take().unwrap_or((first_ms.max(retention.first_ms), 0));
-            let rest = entries.visit(first, |&(time_ms, id)| {
+            let rest = self.keys[key].1.visit(first, |&(time_ms, id)| {
                 let stops = time_ms > last_ms || ids.len() == PAIRS_MAX;
                 if !stops && retention.keeps(time_ms, id) {
                     positions.push(row as u32);
@@ -204,14 +208,15 @@ impl TimeIndex {
 
     /// Removes the rows up to `until_ms`. This visits all rows.
     pub fn remove_until(&mut self, until_ms: i64) {
-        let keys_before = self.keys.len();
         self.entries = 0;
-        self.keys.retain(|(_, entries)| {
+        self.keys.retain_mut(|(_, entries)| {
             let remaining = entries.remove_until(until_ms);
             self.entries += remaining;
             remaining > 0
         });
-        self.keys.shrink_to(keys_before.min(4 * self.keys.len()), |key| table_hash(key.0));
+        self.keys.shrink_to(3 * self.keys.len());
+        self.slots = HashTable::with_capacity(2 * self.keys.len());
+        (0..self.keys.len()).for_each(|key| self.add_slot(key));
     }
 
     pub fn row_count(&self) -> usize {
@@ -219,11 +224,23 @@ impl TimeIndex {
     }
 
     pub fn bytes(&self) -> usize {
-        self.keys.allocation_size() + (self.entries - self.keys.len()) * ENTRY_BYTES
+        let keys = self.slots.allocation_size() + self.keys.capacity() * size_of::<(u64, Entries)>();
+        keys + (self.entries - self.keys.len()) * ENTRY_BYTES
+    }
+
+    #[inline]
+    fn position(&self, hash: u64) -> Option<usize> {
+        let is_key = |&(low, key): &(u32, u32)| low == hash as u32 && self.keys[key as usize].0 == hash;
+        self.slots.find(slot_hash(hash as u32), is_key).map(|slot| slot.1 as usize)
+    }
+
+    fn add_slot(&mut self, key: usize) {
+        let low = self.keys[key].0 as u32;
+        self.slots.insert_unique(slot_hash(low), (low, key as u32), |slot| slot_hash(slot.0));
     }
 }
 
-/// The table tells keys apart by their highest bits, but those choose the subtask and so hardly vary.
-fn table_hash(hash: u64) -> u64 {
-    hash.rotate_left(32)
+/// The table reads both ends of a hash. The high half of a key's hash chooses the subtask, so it varies less.
+fn slot_hash(low: u32) -> u64 {
+    u64::from(low) << 32 | u64::from(low)
 }
