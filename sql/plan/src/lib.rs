@@ -18,6 +18,7 @@ pub mod walk;
 pub mod tree;
 mod scan_method;
 pub mod bare_expr;
+pub mod bound_view;
 pub mod canonical_floats;
 pub mod sql_type;
 pub mod error_text;

@@ -1,5 +1,6 @@
 //! The optimizer rules that this crate adds to DataFusion's, and the order in which they run.
 
+mod cached_statistics;
 mod cardinality;
 mod broadcast_threshold;
 mod early_aggregates;
@@ -157,6 +158,10 @@ fn common_rules() -> Vec<Rule> {
     }
     for rule in rules.iter_mut().filter(|rule| rule.name() == "ProjectionPushdown") {
         *rule = Arc::new(GuardedProjectionPushdown::default());
+    }
+    for rule in rules.iter_mut().filter(|rule| matches!(rule.name(), "join_selection" | "EnsureRequirements"))
+    {
+        *rule = Arc::new(cached_statistics::WithCachedStatistics(Arc::clone(rule)));
     }
     rules.push(Arc::new(RuntimeFilters));
     rules

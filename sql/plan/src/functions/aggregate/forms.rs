@@ -1,7 +1,7 @@
 //! The lowered form of each aggregate function: a scalar expression over primitive aggregates. For example,
 //! `AVG(x)` becomes `average(sum(x), count(x))`.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -17,7 +17,7 @@ use datafusion::{
     },
 };
 
-use super::{distinct::distinct_values, finish, functions, min_max, tuple::PACKED_TUPLE};
+use super::{declared::Declared, distinct::distinct_values, finish, functions, min_max, tuple::PACKED_TUPLE};
 use crate::{
     canonical_floats::Canonical,
     functions::{builtin::Builtin, canonical::canonical, collection, conversion::cast_expr, math, window},
@@ -394,8 +394,9 @@ fn text(value: &str) -> Expr {
 }
 
 pub fn declared(name: &str) -> Result<Arc<AggregateUDF>> {
-    match functions().into_iter().find(|function| function.names().any(|known| known == name)) {
-        Some(function) => Ok(function.into_udaf()),
+    static DECLARED: LazyLock<Vec<Declared>> = LazyLock::new(functions);
+    match DECLARED.iter().find(|function| function.names().any(|known| known == name)) {
+        Some(function) => Ok(function.clone().into_udaf()),
         None => internal_err!("there is no aggregate {name}"),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion::{
     common::{
-        Column, Result,
+        Column, HashMap, HashSet, Result,
         config::ConfigOptions,
         tree_node::{Transformed, TreeNodeRecursion},
     },
@@ -102,8 +102,12 @@ fn project(
 
 /// The primitive calls that the lowered operator computes, and one expression over their output columns for
 /// each original call.
+#[derive(Default)]
 struct Lowered {
     primitives: Vec<Expr>,
+    /// The output name of each primitive call.
+    outputs: HashMap<Expr, String>,
+    names: HashSet<String>,
     results: Vec<Expr>,
 }
 
@@ -117,7 +121,7 @@ impl Lowered {
         if forms.iter().all(Option::is_none) && !calls.iter().any(is_named) {
             return Ok(None);
         }
-        let mut lowered = Lowered { primitives: vec![], results: vec![] };
+        let mut lowered = Lowered::default();
         for (call, form) in calls.iter().zip(forms) {
             let result = match form {
                 Some(form) => lowered.extract_calls(form)?,
@@ -143,18 +147,18 @@ impl Lowered {
     /// Schema names omit casts, so different calls can have the same name. A suffix such as `#1` separates
     /// them.
     fn column(&mut self, call: Expr) -> Expr {
-        if let Some(known) = self.primitives.iter().find(|part| unaliased(part) == unaliased(&call)) {
-            return Expr::Column(Column::new_unqualified(known.schema_name().to_string()));
+        if let Some(known) = self.outputs.get(unaliased(&call)) {
+            return Expr::Column(Column::new_unqualified(known));
         }
         let name = call.schema_name().to_string();
-        let taken = |name: &str| self.primitives.iter().any(|part| part.schema_name().to_string() == name);
         let mut free = name.clone();
         for number in 1.. {
-            if !taken(&free) {
+            if self.names.insert(free.clone()) {
                 break;
             }
             free = format!("{name}#{number}");
         }
+        self.outputs.insert(unaliased(&call).clone(), free.clone());
         let call = if free == name { call } else { call.alias(&free) };
         self.primitives.push(call);
         Expr::Column(Column::new_unqualified(free))

@@ -3,8 +3,8 @@
 //! Where nothing is known, a value has the widest SQL type of its Arrow type, which hides no digit.
 
 use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, Mutex, OnceLock, PoisonError, Weak},
 };
 
 use arrow::datatypes::DataType;
@@ -22,6 +22,7 @@ use thalweg_graph::table;
 
 use super::calls::{TypedCall, checked_value};
 use crate::{
+    bound_view::BoundView,
     functions::conversion::cast_parts,
     match_recognize::{AnalyzedMatch, MatchRecognizeNode},
     sql_type::SqlType,
@@ -34,6 +35,15 @@ pub struct DeclaredTypes {
     /// Set if a `BINARY(16)` may be a UUID.
     pub(super) uuids: OnceLock<()>,
     read: Mutex<Vec<table::TableDescriptor>>,
+    /// The types of views and subqueries by the address of their plan, which each reader above asks for.
+    derived: Mutex<HashMap<usize, DerivedTypes>>,
+}
+
+#[derive(Debug)]
+struct DerivedTypes {
+    /// Keeps the address from being reused. `Arc::make_mut` moves a plan that has a weak reference.
+    _plan: Weak<LogicalPlan>,
+    types: Vec<SqlType>,
 }
 
 /// A scan is recognized by its provider, because its name depends on views and hints.
@@ -88,7 +98,7 @@ impl DeclaredTypes {
     /// Returns the type of an expression over the columns of `schema`, which have the given `types`.
     pub fn expression(&self, expr: &Expr, schema: &DFSchema, types: &[SqlType]) -> SqlType {
         let columns = schema.columns().into_iter().zip(types.iter().cloned()).collect();
-        Scope { tables: self, schema: schema.clone(), columns, outer: &[] }.type_of(expr)
+        Scope::new(self, schema.clone(), columns).type_of(expr)
     }
 
     /// Returns the columns that the expressions of `plan` can refer to.
@@ -96,7 +106,7 @@ impl DeclaredTypes {
         let inputs = plan.inputs();
         let columns =
             inputs.iter().flat_map(|input| input.schema().columns().into_iter().zip(self.outputs(input)));
-        Scope { tables: self, columns: columns.collect(), schema: merge_schema(&inputs), outer: &[] }
+        Scope::new(self, merge_schema(&inputs), columns.collect())
     }
 
     /// Like `columns`, but a bare `NULL` stays untyped, so that it widens no other branch of a union.
@@ -104,7 +114,10 @@ impl DeclaredTypes {
         let rows: Vec<Vec<SqlType>> = match plan {
             LogicalPlan::TableScan(scan) => self.scanned(scan).into_iter().collect(),
             LogicalPlan::Projection(projection) => return self.scope(plan).types(&projection.expr),
-            LogicalPlan::SubqueryAlias(alias) => return self.outputs(&alias.input),
+            LogicalPlan::SubqueryAlias(alias) => return self.cached_outputs(&alias.input),
+            LogicalPlan::Extension(_) if let Some(view) = BoundView::of(plan) => {
+                return self.outputs(&view.plan);
+            }
             LogicalPlan::Subquery(subquery) => return self.outputs(&subquery.subquery),
             LogicalPlan::Union(_) | LogicalPlan::RecursiveQuery(_) => {
                 plan.inputs().into_iter().map(|input| self.outputs(input)).collect()
@@ -120,12 +133,23 @@ impl DeclaredTypes {
         fields.map(|(position, field)| widest(field.data_type()).limited_to(&column(position))).collect()
     }
 
+    fn cached_outputs(&self, plan: &Arc<LogicalPlan>) -> Vec<SqlType> {
+        let derived = || self.derived.lock().unwrap_or_else(PoisonError::into_inner);
+        let address = Arc::as_ptr(plan).addr();
+        if let Some(known) = derived().get(&address) {
+            return known.types.clone();
+        }
+        let types = self.outputs(plan);
+        derived().insert(address, DerivedTypes { _plan: Arc::downgrade(plan), types: types.clone() });
+        types
+    }
+
     fn scanned(&self, scan: &TableScan) -> Option<Vec<SqlType>> {
         let provider = source_as_provider(&scan.source).ok()?;
         let tables = self.tables.lock().unwrap_or_else(PoisonError::into_inner);
         let columns = &tables.iter().find(|table| Arc::ptr_eq(&table.provider, &provider))?.columns;
-        let declared = |name| columns.iter().find(|column| column.name == name)?.data_type.parse().ok();
-        scan.projected_schema.fields().iter().map(|field| declared(field.name().as_str())).collect()
+        let declared: HashMap<_, _> = columns.iter().map(|it| (&it.name, &it.data_type)).collect();
+        scan.projected_schema.fields().iter().map(|field| declared.get(field.name())?.parse().ok()).collect()
     }
 
     /// Types the columns of an operator that forwards some input columns by name and computes the others.
@@ -175,10 +199,20 @@ pub(super) struct Scope<'a> {
     tables: &'a DeclaredTypes,
     schema: DFSchema,
     columns: Vec<(Column, SqlType)>,
+    /// The position in `columns` for each name, or `None` if several have it.
+    positions: HashMap<String, Option<usize>>,
     outer: &'a [(Column, SqlType)],
 }
 
 impl<'a> Scope<'a> {
+    fn new(tables: &'a DeclaredTypes, schema: DFSchema, columns: Vec<(Column, SqlType)>) -> Self {
+        let mut positions = HashMap::with_capacity(columns.len());
+        for (at, (column, _)) in columns.iter().enumerate() {
+            positions.entry(column.name.clone()).and_modify(|known| *known = None).or_insert(Some(at));
+        }
+        Self { tables, schema, columns, positions, outer: &[] }
+    }
+
     /// Adds the columns of the enclosing queries.
     pub fn within(self, outer: &'a [(Column, SqlType)]) -> Self {
         Self { outer, ..self }
@@ -258,6 +292,11 @@ impl<'a> Scope<'a> {
     }
 
     fn column(&self, column: &Column) -> Option<SqlType> {
+        if let Some(at) = *self.positions.get(&column.name)?
+            && self.columns[at].0 == *column
+        {
+            return Some(self.columns[at].1.clone());
+        }
         let column = Column::from(self.schema.qualified_field(self.schema.maybe_index_of_column(column)?));
         self.columns.iter().find(|(known, _)| *known == column).map(|(_, declared)| declared.clone())
     }

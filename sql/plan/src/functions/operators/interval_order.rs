@@ -93,6 +93,12 @@ fn of_expr(expr: &Expr, node: &LogicalPlan) -> Units {
     let inputs = node.inputs();
     let data_type = match inputs[..] {
         [input] => type_of(expr, input.schema()),
+        // Merging the schemas costs as much as all columns of a join.
+        _ if let Expr::Column(column) = expr
+            && let Some(input) = inputs.iter().find(|it| it.schema().has_column(column)) =>
+        {
+            type_of(expr, input.schema())
+        }
         _ => type_of(expr, &merge_schema(&inputs)),
     };
     match (expr, data_type) {

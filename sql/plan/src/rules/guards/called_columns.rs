@@ -9,7 +9,7 @@ use std::{collections::HashMap, iter::successors, mem::take, sync::Arc};
 use datafusion::{
     common::{
         Column, DFSchema, JoinType, Result,
-        tree_node::{Transformed, TransformedResult as _},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
         Expr, Filter, LogicalPlan, Projection, build_join_schema, ident, utils::split_conjunction_owned,
@@ -40,6 +40,15 @@ impl OptimizerRule for CalledColumns {
     }
 
     fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        // `reorder` walks all the steps below each node.
+        let mut has_call = false;
+        plan.visit_plans(|node| {
+            has_call |= definitions(node).iter().any(calls_user);
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if !has_call {
+            return Ok(Transformed::no(plan));
+        }
         let plan = plan.rewrite_plans_down(|node| {
             let reordered = reorder(&node)?;
             Ok(reordered.map_or(Transformed::no(node), Transformed::yes))
@@ -62,7 +71,16 @@ pub(super) fn depends_on(condition: &Expr, plan: &LogicalPlan, test: fn(&Expr, &
     has_definition(plan, positions(condition, plan), test)
 }
 
+/// Returns whether any of the conditions [depends on](depends_on) a call of a user's function, in one walk.
+pub(super) fn any_depends_on_call(conditions: &[Expr], plan: &LogicalPlan) -> bool {
+    let read = conditions.iter().flat_map(|condition| positions(condition, plan)).collect();
+    has_definition(plan, read, |value, _| calls_user(value))
+}
+
 fn has_definition(node: &LogicalPlan, mut read: Vec<usize>, test: fn(&Expr, &DFSchema) -> bool) -> bool {
+    if read.is_empty() {
+        return false;
+    }
     read.sort_unstable();
     read.dedup();
     node.inputs().into_iter().any(|input| match node {

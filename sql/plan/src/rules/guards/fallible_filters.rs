@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{DFSchema, JoinType, Result, tree_node::Transformed},
+    common::{DFSchema, HashSet, JoinType, Result, tree_node::Transformed},
     logical_expr::{
         Expr, Filter, Join, LogicalPlan, TableProviderFilterPushDown,
         utils::{conjunction, merge_schema, split_conjunction, split_conjunction_owned},
@@ -14,7 +14,7 @@ use datafusion::{
 };
 
 use super::{
-    called_columns::{copies_call, depends_on, with_key_columns},
+    called_columns::{any_depends_on_call, copies_call, depends_on, with_key_columns},
     fallible_branches::may_be_key,
     filters::GuardedPushDownFilter,
     lenient::lenient_copy,
@@ -36,12 +36,13 @@ impl OptimizerRule for OrderedPushDownFilter {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let (conditions, input) = split_filters(&plan);
+        let reads_call = any_depends_on_call(&conditions, input);
         let mut fallible: Vec<Expr> = Vec::new();
         let mut safe = Vec::new();
         for condition in conditions {
             // Further down, a condition has the definitions of its columns. It must not overtake their guards.
             let is_ordered = is_fallible(&condition, input.schema())
-                || depends_on(&condition, input, |value, _| calls_user(value))
+                || reads_call && depends_on(&condition, input, |value, _| calls_user(value))
                 || !fallible.is_empty() && depends_on(&condition, input, is_fallible);
             if is_ordered {
                 fallible.push(condition);
@@ -72,7 +73,7 @@ impl OptimizerRule for OrderedPushDownFilter {
 impl OrderedPushDownFilter {
     /// Applies DataFusion's rule, but not to the fallible conditions of a join's `ON`.
     fn push(&self, mut plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        let input = split_filters(&plan).1;
+        let input = below_filters(&plan);
         let LogicalPlan::Join(join @ Join { filter: Some(on), null_aware: false, .. }) = input else {
             return self.0.rewrite(plan, config);
         };
@@ -228,14 +229,23 @@ fn reads(condition: &Expr, side: &DFSchema) -> bool {
 
 /// Returns the conditions of the filters at the top of the plan, lowest first, and the node below them.
 fn split_filters(plan: &LogicalPlan) -> (Vec<Expr>, &LogicalPlan) {
-    let LogicalPlan::Filter(filter) = plan else { return (Vec::new(), plan) };
-    let (mut conditions, input) = split_filters(&filter.input);
-    for condition in split_conjunction(&filter.predicate) {
-        if condition.is_volatile() || !conditions.contains(condition) {
-            conditions.push(condition.clone());
-        }
+    let mut seen: HashSet<&Expr> = HashSet::new();
+    let distinct = conditions_of(plan).into_iter().filter(|it| seen.insert(*it) || it.is_volatile());
+    (distinct.cloned().collect(), below_filters(plan))
+}
+
+fn conditions_of(plan: &LogicalPlan) -> Vec<&Expr> {
+    let LogicalPlan::Filter(filter) = plan else { return Vec::new() };
+    let mut conditions = conditions_of(&filter.input);
+    conditions.extend(split_conjunction(&filter.predicate));
+    conditions
+}
+
+fn below_filters(plan: &LogicalPlan) -> &LogicalPlan {
+    match plan {
+        LogicalPlan::Filter(filter) => below_filters(&filter.input),
+        other => other,
     }
-    (conditions, input)
 }
 
 fn join_below_filters(plan: &mut LogicalPlan) -> Option<&mut Join> {

@@ -12,7 +12,8 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{
         Column, DFSchemaRef, Dependency, FunctionalDependence, FunctionalDependencies, Result,
-        get_target_functional_dependencies, tree_node::Transformed,
+        get_target_functional_dependencies,
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     logical_expr::{
         Aggregate, Cast, Expr, LogicalPlan, Projection, TryCast, utils::grouping_set_to_exprlist,
@@ -41,6 +42,14 @@ impl OptimizerRule for RemoveFalseKeys {
 
 /// Corrects the functional dependencies in the schemas of the whole plan.
 pub fn remove_false_keys(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    // Rewriting copies the nodes that other plans share.
+    let search = plan.visit_plans(|node| {
+        let has_keys = !node.schema().functional_dependencies().is_empty();
+        Ok(if has_keys { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    if search != TreeNodeRecursion::Stop {
+        return Ok(Transformed::no(plan));
+    }
     let mut is_changed = false;
     plan.rewrite_plans_up(|node| {
         let mut node = if is_changed { node.recompute_schema()? } else { node };
