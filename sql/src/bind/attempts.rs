@@ -13,6 +13,7 @@ use std::{
 
 use datafusion::logical_expr::LogicalPlan;
 use sqlparser::ast::{Expr, FunctionArguments, Value, VisitMut};
+use thalweg_graph::table::TablePath;
 use thalweg_plan::{
     functions::operators::{check_leading_zeros, needs_numbers, returns_choice},
     walk,
@@ -39,6 +40,12 @@ pub enum Rule<'a> {
     Off,
     /// Like `Off`, but a string fails rather than lose its leading zeros.
     Checked,
+}
+
+impl Rule<'_> {
+    fn is_unused(self) -> bool {
+        matches!(self, Self::On(usage) if !usage.is_used.load(Ordering::Relaxed))
+    }
 }
 
 /// What binding a statement has found out about a typing rule.
@@ -108,6 +115,11 @@ impl Binder<'_> {
         with_fitting_types!(self, bind_in_attempts, query, false)
     }
 
+    /// Binds the query of the view at `path`.
+    pub(crate) async fn bind_view(&self, path: &TablePath, query: &Query) -> Result<LogicalPlan, PlanError> {
+        with_fitting_types!(self, bind_view_once, path, query)
+    }
+
     /// Binds a query whose rows go to the client.
     pub(crate) async fn bind_result(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         with_fitting_types!(self, bind_in_attempts, query, true)
@@ -131,6 +143,16 @@ impl Binder<'_> {
     /// Returns the flag to set when a choice becomes a string, or `None` if choices are numbers.
     pub(super) fn kept_text(&self) -> Option<&AtomicBool> {
         self.flag_of(self.text_choices)
+    }
+
+    /// Returns whether the statement so far has no choice such as `COALESCE(text, 0)`.
+    pub(super) fn has_no_text_choice(&self) -> bool {
+        self.text_choices.is_unused()
+    }
+
+    /// Returns whether what is bound so far is the same in every attempt.
+    pub(super) fn uses_no_typing_rule(&self) -> bool {
+        self.text_choices.is_unused() && self.widening.is_unused()
     }
 
     /// Returns whether types are widened, and notes whether the caller has one to widen.
@@ -177,7 +199,11 @@ impl Binder<'_> {
         }
     }
 
-    async fn bind_in_attempts(&self, query: &Query, is_result: bool) -> Result<LogicalPlan, PlanError> {
+    pub(super) async fn bind_in_attempts(
+        &self,
+        query: &Query,
+        is_result: bool,
+    ) -> Result<LogicalPlan, PlanError> {
         let mut attempt = Attempt { is_result, ..Attempt::default() };
         loop {
             let error = match self.bind_query_once(query, attempt).await {

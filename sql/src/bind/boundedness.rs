@@ -19,7 +19,7 @@ use super::{
     tables::{VIEW_DEPTH_MAX, view_query},
 };
 use crate::{
-    catalog::{Catalogs, Entry, Name, View},
+    catalog::{Entry, Name, View},
     parser::command::Query,
 };
 
@@ -103,11 +103,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let Ok(query) = view_query(self.catalogs, path, view) else { return Ok(None) };
-        let catalogs = Catalogs {
-            current_catalog: view.catalog.clone(),
-            current_database: view.database.clone(),
-            ..self.catalogs.clone()
-        };
+        let catalogs = self.catalogs.within(view);
         Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self }.find_in_query(&query, wanted)
     }
 }

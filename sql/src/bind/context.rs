@@ -86,6 +86,11 @@ impl<'a> Context<'a> {
         Self { state, tables, functions, has_legacy_state, expr_planners, relation_planners }
     }
 
+    /// Returns the number of columns of the widest table or view.
+    pub fn table_width_max(&self) -> usize {
+        self.tables.values().flatten().map(|table| table.schema().fields().len()).max().unwrap_or(0)
+    }
+
     /// Lets the default of `LAG` and `LEAD` widen their type.
     pub fn with_shift_defaults(mut self, reads_computed: bool) -> Self {
         self.expr_planners.insert(0, Arc::new(ShiftDefaults { reads_computed }));

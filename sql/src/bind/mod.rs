@@ -51,6 +51,7 @@ mod set_operations;
 mod statistics;
 mod summary;
 mod record_times;
+mod stacked_views;
 mod tables;
 mod types;
 mod unnest;
@@ -63,6 +64,7 @@ mod as_of;
 mod table_functions;
 mod analyze;
 mod recursion;
+mod wide_select;
 mod with_names;
 mod constant;
 mod snapshots;
@@ -97,8 +99,10 @@ pub use insert::InsertInto;
 pub use program::BoundOperator;
 pub use public::locate;
 pub(crate) use relations::references;
+pub(crate) use stacked_views::ViewCache;
 pub(crate) use table_functions::model_references;
 pub(crate) use view_inputs::ViewInputs;
+pub(crate) use wide_select::WIDE_COLUMNS_MIN;
 
 /// Turns parsed queries and inserts into logical plans.
 #[derive(Debug, Clone, Copy)]
@@ -184,8 +188,8 @@ impl<'a> Binder<'a> {
             hinted.into_iter().partition(|table| table.is_with_query);
         self.rewrite_query_syntax(&mut ast, attempt.has_row_column);
         set_order::resolve(&mut ast)?;
-        let references = relations::references(&ast);
-        let tables = self.table_sources(references, with_options).await?;
+        let mut tables = self.table_sources(relations::references(&ast), with_options).await?;
+        let hides_views = self.hide_views(query, &ast, &mut tables)?;
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
         let cte_names = relations::cte_names(&ast);
         let mut context = context.with_queries(cte_names.clone());
@@ -205,9 +209,10 @@ impl<'a> Binder<'a> {
             table_counts::rewrite(&mut ast)?;
         }
         let has_ordered_steps = !is_legacy && step_order::mark(&mut ast);
-        let statement = ast::Statement::Query(ast);
-        let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
+        let plan = self.plan_query(ast, &planner, &context).map_err(suggest)?;
         depth::check(&plan)?;
+        let needs_views = hides_views && (has_ordered_steps || stacked_views::needs_whole_plan(&plan));
+        let plan = if needs_views { stacked_views::restore(plan)? } else { plan };
         if !is_legacy && !cte_names.is_empty() {
             copies::check_correlated(&plan, &cte_names, self.mode)?;
         }
@@ -223,15 +228,28 @@ impl<'a> Binder<'a> {
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;
         let plan = self.analyze(as_of::resolve_times(plan, &with_queries)?)?;
         recursion::check(&plan)?;
-        if self.mode == RuntimeMode::Streaming {
-            for hint in &query.hints.joins {
-                tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
-            }
+        for hint in query.hints.joins.iter().filter(|_| self.mode == RuntimeMode::Streaming) {
+            tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
         }
         let plan = self.rewrite_subqueries(plan)?;
         let plan = self.declared().apply(plan, self.has_legacy_casts()?)?;
         let plan = match_recognize::lift(plan, &self.declared())?;
-        names::rename_output(cast_to_sql_types(plan)?, &names)
+        let plan = names::rename_output(cast_to_sql_types(plan)?, &names)?;
+        if hides_views && !needs_views { stacked_views::restore(plan) } else { Ok(plan) }
+    }
+
+    fn plan_query(
+        &self,
+        query: Box<ast::Query>,
+        planner: &SqlToRel<'_, context::Context<'_>>,
+        context: &context::Context<'_>,
+    ) -> Result<LogicalPlan, PlanError> {
+        if self.mode == RuntimeMode::Batch
+            && let Some(plan) = wide_select::plan(&query, planner, context.table_width_max())
+        {
+            return Ok(plan);
+        }
+        Ok(planner.sql_statement_to_plan(ast::Statement::Query(query))?)
     }
 }
 

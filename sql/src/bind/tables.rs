@@ -39,6 +39,7 @@ use super::{
     record_times,
     relations::HintedTable,
     snapshots::is_time_travel,
+    stacked_views::ViewCache,
     statistics::with_statistics,
     view_inputs::{InputColumns, ViewInputs},
 };
@@ -62,6 +63,7 @@ pub(super) const VIEW_DEPTH_MAX: usize = 64;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct NameScope<'a> {
     pub view_inputs: Option<&'a ViewInputs>,
+    pub view_cache: Option<&'a ViewCache>,
     /// The input columns of the view that is being expanded.
     pub known_columns: Option<&'a InputColumns>,
     /// The table that the query of a mutation reads as `MUTATION_TARGET`.
@@ -325,11 +327,7 @@ impl Binder<'_> {
 
     async fn view_plan(&self, path: &TablePath, view: &View) -> Result<LogicalPlan, PlanError> {
         let query = view_query(self.catalogs, path, view)?;
-        let catalogs = Catalogs {
-            current_catalog: view.catalog.clone(),
-            current_database: view.database.clone(),
-            ..self.catalogs.clone()
-        };
+        let catalogs = self.catalogs.within(view);
         let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
         inner.name_scope.is_copy = false;
         inner.name_scope.copies_all_rows = false;
@@ -340,7 +338,7 @@ impl Binder<'_> {
         if self.catalogs.is_external_path(path) {
             return Box::pin(inner.bind_hive_view(&query, view)).await;
         }
-        let plan = inner.bind_query(&query).await?;
+        let plan = inner.bind_view(path, &query).await?;
         let names = view.columns.iter().map(|column| column.name.as_str());
         // Files may have gained columns or changed their order since `*` was expanded for the view.
         let is_present = |name| plan.schema().has_column_with_unqualified_name(name);

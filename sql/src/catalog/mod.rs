@@ -16,7 +16,7 @@ mod statistics;
 mod store;
 mod table;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
 use thalweg_graph::{
     SqlError,
@@ -57,7 +57,7 @@ pub const FIRST_DATABASE: &str = thalweg_graph::catalog::FIRST_DATABASE;
 pub const DEFAULT_DATABASE_OPTION: &str = "default-database";
 
 /// An object in a database: a table or a view.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Entry {
     Table(Arc<Table>),
     View(Arc<View>),
@@ -74,7 +74,7 @@ impl Entry {
 }
 
 /// A database, which holds permanent tables, views, functions and models by name.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Database {
     pub comment: Option<String>,
     pub options: BTreeMap<String, String>,
@@ -142,6 +142,18 @@ impl Default for Catalogs {
 }
 
 impl Catalogs {
+    /// Returns the catalogs in which the names of a view's query resolve.
+    pub(crate) fn within(&self, view: &View) -> Cow<'_, Self> {
+        if self.current_catalog == view.catalog && self.current_database == view.database {
+            return Cow::Borrowed(self);
+        }
+        Cow::Owned(Self {
+            current_catalog: view.catalog.clone(),
+            current_database: view.database.clone(),
+            ..self.clone()
+        })
+    }
+
     /// Qualifies a table or view name with the current catalog and database. The object need not exist.
     pub fn resolve(&self, name: &Name) -> Result<TablePath, SqlError> {
         let (catalog, database, table) = match &name.parts[..] {

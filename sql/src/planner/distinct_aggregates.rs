@@ -156,7 +156,7 @@ impl<'a> TwoAggregates<'a> {
 }
 
 /// Returns the column of `call`, and adds the call unless `calls` has it.
-fn column_of(call: Expr, calls: &mut Vec<Expr>, prefix: &str) -> Expr {
+pub(super) fn column_of(call: Expr, calls: &mut Vec<Expr>, prefix: &str) -> Expr {
     let index = calls.iter().take_while(|other| *unaliased(other) != call).count();
     let name = format!("{prefix}{index}");
     if index == calls.len() {

@@ -14,6 +14,7 @@ mod adaptivity;
 mod growth;
 mod joins;
 mod key_edges;
+mod linear_sums;
 mod match_recognize;
 mod moving_aggregates;
 mod anti_joins;

@@ -16,6 +16,7 @@ use datafusion::{
 };
 use thalweg_graph::{Options, RuntimeMode, VertexOutput, options};
 use thalweg_plan::{
+    bare_expr::unaliased,
     exec::InsertedRowsVertex,
     hinted::HintPlanner,
     match_recognize::{MatchRecognizeExec, MatchRecognizeNode},
@@ -31,12 +32,15 @@ use thalweg_plan::{
 use super::{
     anti_joins, distinct_aggregates,
     fragmenter::Fragmenter,
-    match_recognize, moving_aggregates, percentiles, read_fields,
+    linear_sums, match_recognize, moving_aggregates, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
     shared_queries::SharedQueries,
     volatile_operands,
 };
-use crate::{bind::BoundOperator, window};
+use crate::{
+    bind::{BoundOperator, WIDE_COLUMNS_MIN},
+    window,
+};
 
 /// Plans the roots of one batch job.
 pub(super) struct BatchPlanner {
@@ -149,8 +153,37 @@ fn optimize_with_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<L
     if given.is_some_and(|given| given.get(&options::OPTIMIZER_ENABLED).is_ok_and(|is_enabled| !is_enabled)) {
         return optimize(&plan, state);
     }
-    let plan = anti_joins::lower(optimize(&percentiles::lower(plan, state)?, state)?)?;
+    let plan = linear_sums::lower(percentiles::lower(without_wide_identity(plan), state)?, state)?;
+    let plan = anti_joins::lower(optimize(&plan, state)?)?;
     distinct_aggregates::lower(plan, state)
+}
+
+/// Removes the projections at the root that change no column, as those of `INSERT ... SELECT *`. Each rule
+/// would search the input for each of their columns.
+fn without_wide_identity(mut plan: LogicalPlan) -> LogicalPlan {
+    while let LogicalPlan::Projection(top) = &plan
+        && top.expr.len() >= WIDE_COLUMNS_MIN
+        && has_fixed_columns(&top.input)
+        && top.schema.fields() == top.input.schema().fields()
+        && top
+            .expr
+            .iter()
+            .zip(top.input.schema().columns())
+            .all(|(value, it)| unaliased(value).try_as_col() == Some(&it))
+    {
+        plan = LogicalPlan::clone(&top.input);
+    }
+    plan
+}
+
+fn has_fixed_columns(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Filter(filter) => has_fixed_columns(&filter.input),
+        _ => matches!(
+            plan,
+            LogicalPlan::Projection(_) | LogicalPlan::TableScan(_) | LogicalPlan::SubqueryAlias(_)
+        ),
+    }
 }
 
 struct OperatorPlanner(BTreeMap<u32, InsertedRowsVertex>);

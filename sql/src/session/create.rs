@@ -1,6 +1,6 @@
 //! Executes `CREATE VIEW`, `CREATE DATABASE` and `CREATE CATALOG`.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use thalweg_graph::{RuntimeMode, SqlError, catalog::LASTING, sql_error::SqlErrorCode, table::Column};
 use thalweg_plan::words::NOT_YET;
@@ -18,7 +18,18 @@ impl Session {
         if create.if_not_exists && self.catalogs.stored(&path, create.temporary).is_some() {
             return Ok(DONE);
         }
-        let columns = self.view_columns(&create.query, &create.columns).await?;
+        // A view that hides another object changes the views that read its name.
+        let is_new_name =
+            [true, false].into_iter().all(|temporary| self.catalogs.stored(&path, temporary).is_none());
+        let series = is_new_name.then(|| self.take_view_series());
+        let columns = match &series {
+            Some(series) => {
+                let binder = self.binder(&series.state, RuntimeMode::Batch).with_view_cache(&series.cache);
+                let plan = binder.bind_view(&path, &create.query).await?;
+                renamed(binder.declared_columns(&plan)?, &create.columns)?
+            }
+            None => self.view_columns(&create.query, &create.columns).await?,
+        };
         let view = View {
             query: create.text,
             columns,
@@ -29,6 +40,9 @@ impl Session {
         let entry = self.view_entry(view, &create.query);
         let put = self.catalogs.put(path, entry, create.temporary, false);
         put.map_err(|error| error.at(create.name.position))?;
+        if let Some(series) = series {
+            self.keep_view_series(series);
+        }
         Ok(DONE)
     }
 
@@ -43,22 +57,7 @@ impl Session {
     pub(super) async fn view_columns(&self, query: &Query, names: &[Name]) -> Result<Vec<Column>, PlanError> {
         let state = self.state();
         let plan = self.binder(&state, RuntimeMode::Batch).bind_query(query).await?;
-        let mut columns = self.binder(&state, RuntimeMode::Batch).declared_columns(&plan)?;
-        if let Some(name) = names.first().filter(|_| names.len() != columns.len()) {
-            let message =
-                format!("{} columns are named, but the query returns {}", names.len(), columns.len());
-            return Err(name.error(SqlErrorCode::Invalid, message).into());
-        }
-        for (column, name) in columns.iter_mut().zip(names) {
-            column.name = name.last().to_owned();
-        }
-        for (position, column) in columns.iter().enumerate() {
-            if columns[..position].iter().any(|earlier| earlier.name == column.name) {
-                let message = format!("the view would have two columns `{}`: give one an alias", column.name);
-                return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&column.name));
-            }
-        }
-        Ok(columns)
+        renamed(self.binder(&state, RuntimeMode::Batch).declared_columns(&plan)?, names)
     }
 
     pub(super) fn create_database(&mut self, create: CreateDatabase) -> Result<Outcome, PlanError> {
@@ -116,6 +115,24 @@ impl Session {
         self.catalogs.catalogs.insert(name.to_owned(), catalog);
         Ok(DONE)
     }
+}
+
+fn renamed(mut columns: Vec<Column>, names: &[Name]) -> Result<Vec<Column>, PlanError> {
+    if let Some(name) = names.first().filter(|_| names.len() != columns.len()) {
+        let message = format!("{} columns are named, but the query returns {}", names.len(), columns.len());
+        return Err(name.error(SqlErrorCode::Invalid, message).into());
+    }
+    for (column, name) in columns.iter_mut().zip(names) {
+        column.name = name.last().to_owned();
+    }
+    let mut seen = HashSet::new();
+    for column in &columns {
+        if !seen.insert(column.name.clone()) {
+            let message = format!("the view would have two columns `{}`: give one an alias", column.name);
+            return Err(PlanError::new(SqlErrorCode::Invalid, message).about(&column.name));
+        }
+    }
+    Ok(columns)
 }
 
 fn exists(if_not_exists: bool, what: &str, name: &Name) -> Result<Outcome, PlanError> {

@@ -31,6 +31,7 @@ mod schedule;
 mod set;
 mod show;
 mod train;
+mod view_series;
 mod warehouse;
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -99,6 +100,7 @@ pub struct Session {
     connectors: Arc<dyn Connectors>,
     catalogs: Catalogs,
     view_inputs: ViewInputs,
+    view_series: Arc<view_series::LastViewSeries>,
     lasting: Lasting,
     /// The options at the start of the session, which `RESET` restores.
     initial: Options,
@@ -121,6 +123,7 @@ impl Session {
             connectors,
             catalogs: Catalogs::default(),
             view_inputs: ViewInputs::default(),
+            view_series: Arc::default(),
             lasting: Lasting::default(),
             initial: options.clone(),
             options,
@@ -300,6 +303,10 @@ impl Session {
     }
 
     async fn run(&mut self, command: Command, text: &str, job: JobId) -> Result<Outcome, PlanError> {
+        // Other statements may change the files from which views have their columns.
+        if !matches!(command, Command::CreateView(_) | Command::Drop(_)) {
+            self.view_series.take();
+        }
         match command {
             Command::Query(query) => self.query_job(&query, text, job).await,
             Command::Insert(insert) => self.insert_job(&[insert], text, job).await,

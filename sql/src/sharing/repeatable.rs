@@ -31,8 +31,11 @@ use crate::window::WindowTableFunction;
 /// Returns whether two copies of a bound plan are certain to give the same rows.
 pub fn is_repeatable(plan: &LogicalPlan, mode: RuntimeMode) -> bool {
     let search = plan.visit_plans(|node| {
-        let is_proven = is_repeatable_node(node, mode)
-            && node.expressions().iter().all(|expr| has_repeatable_calls(expr, mode));
+        let mut is_proven = is_repeatable_node(node, mode);
+        node.visit_expressions(|expr| {
+            is_proven = is_proven && has_repeatable_calls(expr, mode);
+            Ok(TreeNodeRecursion::Continue)
+        })?;
         Ok(if is_proven { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
     });
     matches!(search, Ok(TreeNodeRecursion::Continue))

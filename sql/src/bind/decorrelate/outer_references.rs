@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Column, DFSchema, DFSchemaRef, ExprSchema as _, Result, Spans,
-        tree_node::{Transformed, TransformedResult as _},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{Expr, LogicalPlan, Subquery, expr_rewriter::NamePreserver},
 };
@@ -16,6 +16,15 @@ type Rename<'a> = dyn FnMut(&Column) -> Option<Column> + 'a;
 /// Returns the outer columns that the plan reads.
 pub fn of(plan: &LogicalPlan) -> Result<Vec<Column>> {
     let mut found = Vec::new();
+    // Renaming copies the plan, and most plans have no outer reference.
+    let search = plan.visit_plans(|node| {
+        node.visit_expressions(|expr| {
+            Ok(if expr.contains_outer() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        })
+    })?;
+    if search != TreeNodeRecursion::Stop {
+        return Ok(found);
+    }
     rename(plan.clone(), &mut |column| {
         if !found.contains(column) {
             found.push(column.clone());

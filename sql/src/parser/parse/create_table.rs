@@ -1,5 +1,7 @@
 //! Parses `CREATE TABLE`: columns, distribution, partitioning, options, `LIKE` and `AS`.
 
+use std::collections::HashSet;
+
 use sqlparser::{
     parser::{Parser, ParserError},
     tokenizer::Token,
@@ -32,8 +34,9 @@ impl StatementParser<'_> {
         if self.at_bare_names() {
             create.column_names = self.identifiers()?;
         } else if self.parser.peek_token_ref().token == Token::LParen {
+            let mut names = HashSet::new();
             for part in self.table_parts()? {
-                add_part(&mut create, part)?;
+                add_part(&mut create, part, &mut names)?;
             }
         }
         create.table.comment = self.comment()?;
@@ -166,11 +169,11 @@ fn last_parts(names: Vec<Name>) -> Vec<String> {
     names.into_iter().map(|name| name.last().to_owned()).collect()
 }
 
-fn add_part(create: &mut CreateTable, part: TablePart) -> Parsed<()> {
+fn add_part(create: &mut CreateTable, part: TablePart, column_names: &mut HashSet<String>) -> Parsed<()> {
     let table = &mut create.table;
     match part {
         TablePart::Column { column, position, primary_key, .. } => {
-            if table.column(&column.name).is_some() {
+            if !column_names.insert(column.name.clone()) {
                 return Err(declared_twice(&format!("column `{}`", column.name), position));
             }
             if primary_key {

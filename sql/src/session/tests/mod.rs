@@ -16,6 +16,7 @@ mod mode;
 mod model;
 mod flink_options;
 mod parameters;
+mod planning_cost;
 mod query;
 mod row_changes;
 mod schedule;
@@ -125,6 +126,7 @@ impl Connectors for StubConnectors {
         schema: SchemaRef,
         _state: &SessionState,
     ) -> Result<Arc<dyn TableProvider>, SqlError> {
+        planning_cost::PROVIDERS.set(planning_cost::PROVIDERS.get() + 1);
         Ok(if table.connector() == lake::CONNECTOR {
             lake::rows(schema)
         } else {

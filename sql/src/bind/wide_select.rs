@@ -1,0 +1,209 @@
+//! Plans the long select list of a batch query.
+//!
+//! DataFusion formats the names of all earlier items for each item, and lists all aggregates for each
+//! aggregate. So it gets the query with `SELECT 1`, and the items are added to that plan here. A query that
+//! does not fit, or has an error, goes to DataFusion whole.
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use datafusion::{
+    common::{
+        Column, DFSchema, HashMap, HashSet, Result,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
+    logical_expr::{Aggregate, Expr, LogicalPlan, Projection, Sort, SortExpr},
+    sql::planner::{PlannerContext, SqlToRel},
+};
+use sqlparser::ast::{
+    self, GroupByExpr, OrderByExpr, OrderByKind, Query, SelectItem, SetExpr, Statement, Value,
+    WildcardAdditionalOptions,
+};
+use thalweg_plan::{tree::Tree as _, walk};
+
+use super::context::Context;
+
+/// Below this number of columns, DataFusion's quadratic steps do not show.
+pub(crate) const WIDE_COLUMNS_MIN: usize = 64;
+
+type Planner<'a, 'b> = SqlToRel<'a, Context<'b>>;
+
+/// Returns the plan that DataFusion would make, or `None`. `table_width` is that of the query's widest table.
+pub(super) fn plan(query: &Query, planner: &Planner<'_, '_>, table_width: usize) -> Option<LogicalPlan> {
+    let SetExpr::Select(select) = &*query.body else { return None };
+    let GroupByExpr::Expressions(keys, _) = &select.group_by else { return None };
+    let selects_all = matches!(&select.from[..], [table] if table.joins.is_empty())
+        && keys.is_empty()
+        && select.projection == [SelectItem::Wildcard(WildcardAdditionalOptions::default())];
+    let width = if selects_all { table_width } else { select.projection.len() };
+    let fits = width >= WIDE_COLUMNS_MIN
+        && select.distinct.is_none()
+        && select.having.is_none()
+        && select.qualify.is_none()
+        && query.pipe_operators.is_empty()
+        && !has_subquery(&select.projection);
+    if !fits {
+        return None;
+    }
+    let order = match query.order_by.as_ref().map(|order| (&order.kind, &order.interpolate)) {
+        None => &[][..],
+        Some((OrderByKind::Expressions(order), None)) => &order[..],
+        Some(_) => return None,
+    };
+    let narrow = planner.sql_statement_to_plan(without_items(query)).ok()?;
+    let widen = |narrow: &LogicalPlan| {
+        let LogicalPlan::Projection(Projection { input, .. }) = narrow else { return None };
+        let projection = match selects_all {
+            true => Projection::new_from_schema(Arc::clone(input), Arc::clone(input.schema())),
+            false => project(&select.projection, input, !keys.is_empty(), planner)?,
+        };
+        sorted(LogicalPlan::Projection(projection), order)
+    };
+    match narrow {
+        LogicalPlan::Limit(mut limit) => {
+            limit.input = Arc::new(widen(&limit.input)?);
+            Some(LogicalPlan::Limit(limit))
+        }
+        other => widen(&other),
+    }
+}
+
+/// A subquery may read the statement's `WITH` queries, which only DataFusion knows.
+fn has_subquery(items: &[SelectItem]) -> bool {
+    items.iter().any(|item| walk::nodes(item, &mut Subqueries).is_break())
+}
+
+struct Subqueries;
+
+impl ast::Visitor for Subqueries {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        ControlFlow::Break(())
+    }
+}
+
+fn without_items(query: &Query) -> Statement {
+    let mut query = Box::new(query.clone());
+    query.order_by = None;
+    if let SetExpr::Select(select) = &mut *query.body {
+        let one = ast::Expr::value(Value::Number("1".to_owned(), false));
+        select.projection = vec![SelectItem::UnnamedExpr(one)];
+    }
+    Statement::Query(query)
+}
+
+/// Computes the items over `input`, which is an aggregation without calls if the query `has_keys`.
+fn project(
+    items: &[SelectItem],
+    input: &Arc<LogicalPlan>,
+    has_keys: bool,
+    planner: &Planner<'_, '_>,
+) -> Option<Projection> {
+    let (rows, keys) = match input.as_ref() {
+        _ if !has_keys => (input, &[][..]),
+        LogicalPlan::Aggregate(groups) => (&groups.input, &groups.group_expr[..]),
+        _ => return None,
+    };
+    // A constant key may be a position in the select list.
+    if keys.iter().any(|key| matches!(key, Expr::GroupingSet(_)) || !key.any_column_refs()) {
+        return None;
+    }
+    let values =
+        items.iter().map(|item| value_of(item, rows.schema(), planner)).collect::<Option<Vec<_>>>()?;
+    let calls = aggregate_calls(&values).ok()?;
+    if calls.is_empty() && !has_keys {
+        return Projection::try_new(values, Arc::clone(rows)).ok();
+    }
+    let groups = Aggregate::try_new(Arc::clone(rows), keys.to_vec(), calls).ok()?;
+    let values = over_groups(values, &groups)?;
+    Projection::try_new(values, Arc::new(LogicalPlan::Aggregate(groups))).ok()
+}
+
+fn value_of(item: &SelectItem, input: &DFSchema, planner: &Planner<'_, '_>) -> Option<Expr> {
+    let (expr, alias) = match item {
+        SelectItem::UnnamedExpr(expr) => (expr, None),
+        SelectItem::ExprWithAlias { expr, alias } => (expr, Some(&alias.value)),
+        _ => return None,
+    };
+    let value = planner.sql_to_expr(expr.clone(), input, &mut PlannerContext::new()).ok()?;
+    let needs_more = value.exists(|part| {
+        Ok(match part {
+            // The columns of tables have a qualifier, unless their name is ambiguous.
+            Expr::Column(column) => column.relation.is_none(),
+            other => matches!(other, Expr::WindowFunction(_) | Expr::Unnest(_)),
+        })
+    });
+    if needs_more.ok()? {
+        return None;
+    }
+    Some(match alias {
+        Some(name) if value.try_as_col().is_none_or(|column| column.name != *name) => value.alias(name),
+        _ => value,
+    })
+}
+
+/// Returns the distinct aggregate calls, in the order in which they appear.
+fn aggregate_calls(values: &[Expr]) -> Result<Vec<Expr>> {
+    let mut seen: HashSet<&Expr> = HashSet::new();
+    let mut calls = Vec::new();
+    for value in values {
+        value.apply(|part| {
+            if !matches!(part, Expr::AggregateFunction(_)) {
+                return Ok(TreeNodeRecursion::Continue);
+            }
+            if seen.insert(part) {
+                calls.push(part.clone());
+            }
+            Ok(TreeNodeRecursion::Jump)
+        })?;
+    }
+    Ok(calls)
+}
+
+/// Replaces keys and calls with their columns. Returns `None` if a value reads an ungrouped column.
+fn over_groups(values: Vec<Expr>, groups: &Aggregate) -> Option<Vec<Expr>> {
+    let computed = groups.group_expr.iter().chain(&groups.aggr_expr).cloned();
+    let outputs: HashMap<Expr, Column> = computed.zip(groups.schema.columns()).collect();
+    // The schema has a repeated key only once.
+    let mut fits = groups.schema.fields().len() == groups.group_expr.len() + groups.aggr_expr.len();
+    let mut replaced = Vec::new();
+    for value in values {
+        let value = value.transform_down(|part| {
+            if let Some(output) = outputs.get(&part) {
+                return Ok(Transformed::new(Expr::Column(output.clone()), true, TreeNodeRecursion::Jump));
+            }
+            fits &= !matches!(part, Expr::Column(_));
+            Ok(Transformed::no(part))
+        });
+        replaced.push(value.ok()?.data);
+    }
+    fits.then_some(replaced)
+}
+
+/// Returns `None` unless each key is the name or the position of an output column.
+fn sorted(plan: LogicalPlan, order: &[OrderByExpr]) -> Option<LogicalPlan> {
+    if order.is_empty() {
+        return Some(plan);
+    }
+    let mut expr = Vec::new();
+    for key in order {
+        let field = match &key.expr {
+            _ if key.with_fill.is_some() => return None,
+            ast::Expr::Identifier(name) => {
+                plan.schema().qualified_field_with_unqualified_name(&name.value).ok()?
+            }
+            ast::Expr::Value(position) => {
+                plan.schema().iter().nth(position.to_string().parse::<usize>().ok()?.checked_sub(1)?)?
+            }
+            _ => return None,
+        };
+        // NULL is the smallest value.
+        let ascends = key.options.asc.unwrap_or(true);
+        expr.push(SortExpr::new(
+            Expr::Column(field.into()),
+            ascends,
+            key.options.nulls_first.unwrap_or(ascends),
+        ));
+    }
+    Some(LogicalPlan::Sort(Sort { expr, input: Arc::new(plan), fetch: None }))
+}
