@@ -19,6 +19,7 @@ mod match_recognize;
 mod moving_aggregates;
 mod anti_joins;
 mod name;
+mod nested_pruning;
 mod overwrites;
 mod percentiles;
 mod read_fields;

@@ -32,7 +32,7 @@ use thalweg_plan::{
 use super::{
     anti_joins, distinct_aggregates,
     fragmenter::Fragmenter,
-    linear_sums, match_recognize, moving_aggregates, percentiles, read_fields,
+    linear_sums, match_recognize, moving_aggregates, nested_pruning, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
     shared_queries::SharedQueries,
     volatile_operands,
@@ -131,7 +131,7 @@ impl BatchPlanner {
 pub(super) fn optimized(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     let plan = versions::lower(window::lower(moving_aggregates::lower(plan)?, state)?, state)?;
     let plan = optimize_with_aggregates(plan, state)?;
-    recursion::lower(read_fields::push_into_scans(plan)?)
+    recursion::lower(nested_pruning::prune(read_fields::push_into_scans(plan)?)?)
 }
 
 fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {

@@ -29,7 +29,7 @@ use thalweg_plan::{functions::zone::Zone, tree::Tree as _};
 
 use super::{
     delta_strings::DeltaStrings,
-    origin,
+    nested_pruning, origin,
     time::{FileTime, is_retyped},
 };
 use crate::schema;
@@ -76,12 +76,15 @@ impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
         let casts =
             Casts { time: self.time, may_refine: !expr.exists(|node| Ok(is_finer_than_millis(node)))? };
+        let (expr, pruned) = nested_pruning::without_casts(expr, &self.table)?;
         // The fields to which DataFusion is to cast the columns, under the file's names.
         let mut targets: Vec<Field> = Vec::new();
         let renamed = expr.transform_up(|node| {
             let found =
                 node.downcast_ref::<Column>().and_then(|column| self.table.fields().find(column.name()));
             let Some((index, field)) = found else { return Ok(Transformed::no(node)) };
+            let pruned = pruned.find(field.name()).map(|(_, field)| field);
+            let field = pruned.unwrap_or(field);
             let Some(position) = self.positions[index] else {
                 targets.push(Field::clone(field));
                 return Ok(Transformed::no(node));
@@ -93,6 +96,10 @@ impl PhysicalExprAdapter for Adapter {
                 return Ok(Transformed::yes(column));
             }
             targets.push(stored.clone());
+            let column = match pruned {
+                Some(_) => nested_pruning::stored_fields(column, stored, field.data_type()),
+                None => column,
+            };
             let (field, time, zone) = (Arc::clone(field), self.time, self.zone);
             Ok(Transformed::yes(Arc::new(Converted { input: [column], field, time, zone }) as Expr))
         })?;

@@ -13,6 +13,7 @@ mod fetched_pages;
 pub mod int96;
 mod calendar;
 pub mod time;
+mod nested_pruning;
 mod adapter;
 mod read_types;
 mod statistics;
