@@ -162,6 +162,7 @@ impl FileSource for Source {
             output: config.projected_schema()?,
             batch_rows: self.batch_rows,
             partition,
+            is_local: self.scan.config.object_store_url.as_str().starts_with("file:"),
             footer_bytes: parquet.table_parquet_options().global.metadata_size_hint,
             readers: many_files::readers(parquet).ok_or_else(unprepared)?,
             adapters: original.expr_adapter_factory.clone().ok_or_else(unprepared)?,

@@ -18,6 +18,7 @@ mod hadoop_blocks;
 pub mod decompress;
 mod ahead;
 pub mod version;
+mod small_file;
 pub mod pinned;
 mod blocks;
 mod look_back;

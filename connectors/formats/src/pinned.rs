@@ -26,9 +26,13 @@ use object_store::{
     path::Path,
 };
 use thalweg_connector_core::{error::Error, guarantees::warn, storage::objects::get_coalesced};
+use tokio::sync::OnceCell;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::version::{FileChanged, FileVersion, tag_of};
+use crate::{
+    small_file::{self, SmallFile},
+    version::{FileChanged, FileVersion, tag_of},
+};
 
 const TAIL_BYTES: u64 = 4 << 10;
 
@@ -50,6 +54,7 @@ pub struct PinnedFile {
     /// May have the footer of the listed version, if this is a Parquet file.
     footers: Option<Arc<FileMetadataCache>>,
     warning: Once,
+    small: OnceCell<Option<SmallFile>>,
 }
 
 /// A range that was read, which a later version of the file must have too.
@@ -84,6 +89,7 @@ impl PinnedFile {
             modified_ms,
             footers: None,
             warning: Once::new(),
+            small: OnceCell::new(),
         }
     }
 
@@ -112,6 +118,18 @@ impl PinnedFile {
             return None;
         }
         self.check(&self.store.head(location).await.ok()?).await.err()
+    }
+
+    /// Returns the content of a small local file, if it had the pinned version at the first read.
+    async fn small(&self, location: &Path) -> Option<&SmallFile> {
+        if !self.url.starts_with("file:") || !(1..=small_file::BYTES_MAX).contains(&self.bytes) {
+            return None;
+        }
+        let read = || async move {
+            let file = SmallFile::read(location.clone(), self.bytes).await?;
+            self.is_unchanged(file.meta.size, file.meta.last_modified.timestamp_millis()).then_some(file)
+        };
+        self.small.get_or_init(read).await.as_ref()
     }
 
     fn is_unchecked(&self) -> bool {
@@ -242,6 +260,9 @@ impl fmt::Display for PinnedFile {
 impl ObjectStore for PinnedFile {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let is_head = options.head;
+        if !is_head && let Some(result) = self.small(location).await.and_then(|file| file.get(&options)) {
+            return Ok(result);
+        }
         match self.store.get_opts(location, options).await {
             Ok(result) => {
                 let result = if is_head { result } else { self.record(result).await? };
@@ -257,6 +278,11 @@ impl ObjectStore for PinnedFile {
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
         if self.is_object() {
             return get_coalesced(self, location, ranges).await;
+        }
+        if let Some(file) = self.small(location).await
+            && let Some(parts) = ranges.iter().map(|range| file.slice(range)).collect::<Option<Vec<_>>>()
+        {
+            return Ok(parts);
         }
         match self.store.get_ranges(location, ranges).await {
             Err(error) if is_outage(&error) => Err(error),

@@ -52,6 +52,9 @@ use super::{
 
 type Batches = BoxStream<'static, Result<RecordBatch>>;
 
+/// To check this many rows costs less than to build a predicate on their statistics.
+const FEW_ROWS: i64 = 2048;
+
 /// What a scan does beyond DataFusion's.
 #[derive(Clone, Debug)]
 pub struct Pushdown {
@@ -73,6 +76,8 @@ pub struct FilteredFiles {
     pub output: SchemaRef,
     pub batch_rows: usize,
     pub partition: usize,
+    /// Whether the files are on this machine.
+    pub is_local: bool,
     pub footer_bytes: Option<usize>,
     pub readers: Arc<dyn ParquetFileReaderFactory>,
     pub adapters: Arc<dyn PhysicalExprAdapterFactory>,
@@ -131,7 +136,9 @@ impl FilteredFiles {
         )?;
         let Some(decoder) = decoder else { return self.open_by_datafusion(file).await };
 
-        let predicate = predicate.map(adapt).transpose()?;
+        let is_small = matches!(footer.row_groups(), [group] if group.num_rows() <= FEW_ROWS);
+        let checks_rows = self.is_local && is_small && !self.pushdown.conditions.is_empty();
+        let predicate = predicate.filter(|_| !checks_rows).map(adapt).transpose()?;
         let mut groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate)
             .counting(self.skipped_groups.clone());
         if let Some((key, options)) = self.pushdown.top_n_key

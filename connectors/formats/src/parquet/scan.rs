@@ -42,7 +42,7 @@ use super::{
     int96, offsets, read_types, shared_footer, text_columns,
     time::ReadTime,
 };
-use crate::pinned::PinnedFile;
+use crate::{pinned::PinnedFile, small_file};
 
 /// The key in the source's options under which [`ReadTime`] travels to the workers.
 const READ_TIME: &str = "read-time";
@@ -164,7 +164,8 @@ impl ParquetFileReaderFactory for Readers {
             }
             metrics.register(Arc::clone(metric));
         }
-        let cached = is_local.then(|| (CachedFile::new(location.clone()), bytes_read));
+        let cached = (is_local && file_bytes > small_file::BYTES_MAX)
+            .then(|| (CachedFile::new(location.clone()), bytes_read));
         Ok(Box::new(Reader {
             inner,
             footer_reader,
@@ -183,7 +184,7 @@ struct Reader {
     inner: Box<dyn AsyncFileReader + Send>,
     /// Set if the file is remote and its footer was not in the cache.
     footer_reader: Option<Box<dyn AsyncFileReader + Send>>,
-    /// For a local file, the way around `inner`, and `inner`'s count of the bytes read.
+    /// For a large local file, the way around `inner`, and `inner`'s count of the bytes read.
     cached: Option<(CachedFile, Count)>,
     pinned: Arc<PinnedFile>,
     location: Path,

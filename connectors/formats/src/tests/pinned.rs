@@ -40,3 +40,19 @@ async fn equal_bytes_are_read_and_others_refused() {
         assert!(error.to_string().contains("changed or replaced"), "{url}: {error}");
     }
 }
+
+#[tokio::test]
+async fn a_small_local_file_is_opened_once() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "abcd").unwrap();
+    file.as_file().set_modified(UNIX_EPOCH + Duration::from_secs(1)).unwrap();
+    let store: Arc<dyn ObjectStore> = Arc::new(LocalFileSystem::new());
+    let path = Path::from_filesystem_path(file.path()).unwrap();
+    let version = FileVersion { modified_ms: 1000, tag: 1, tail: None };
+    let pin = |bytes| PinnedFile::new(&store, "file:///f.orc", bytes, version, false, true);
+    assert!(pin(3).get_range(&path, 0..1).await.is_err());
+    let pinned = pin(4);
+    assert_eq!(pinned.get_range(&path, 2..4).await.unwrap(), "cd");
+    drop(file);
+    assert_eq!(pinned.get_ranges(&path, &[0..1, 1..3]).await.unwrap(), ["a", "bc"]);
+}
