@@ -23,7 +23,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse skew $(if $(NEXMARK),flink) streams kafka tables hdfs s3 databases state programs ml graphs gateway lakes
+GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse sites skew $(if $(NEXMARK),flink) streams kafka tables hdfs s3 databases state programs ml graphs gateway lakes
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -73,6 +73,11 @@ bench-clickbench: bins peers ## Runs 43 queries of ClickBench's shapes, beside D
 .PHONY: bench-warehouse
 bench-warehouse: bins peers ## Runs range joins, subqueries, moving frames and more, beside DuckDB and Polars (ARGS=--help).
 	$(PEERS_PYTHON) integration/benchmarks/scripts/warehouse.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-sites
+bench-sites: bins ## Runs ORC, Avro, small files, and nested, wide and long SQL, beside ClickHouse and DuckDB (ARGS=--help).
+	$(call venv,$(THALWEG_CACHE)/site-peers,-r integration/benchmarks/scripts/requirements.txt -r integration/benchmarks/scripts/site-requirements.txt)
+	"$(THALWEG_CACHE)/site-peers/bin/python" -B integration/benchmarks/scripts/sites.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-skew
 bench-skew: bins peers ## Times the tasks of joins in which one key has half of the rows, on four slots (ARGS=--help).

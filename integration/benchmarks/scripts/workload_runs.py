@@ -7,7 +7,7 @@ import argparse
 import inspect
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import partial
@@ -63,7 +63,7 @@ class Result:
         name = self.statement.name
         errors = [] if OWN in self.costs else [f"{name}: {OWN} has no answer ({self.outcomes[OWN]})"]
         answers = {engine: rows(cost.output)[int(engine == OWN) :] for engine, cost in self.costs.items()}
-        if peer := next((peer for peer in PEERS if peer in answers), None):
+        if peer := next((engine for engine in answers if engine != OWN), None):
             expected = answers.pop(peer)
             for engine, found in answers.items():
                 if text := difference(self.statement, found, expected):
@@ -145,7 +145,7 @@ def main(workload: Workload, description: str | None) -> None:
     print()
     if unchecked := [result.statement.name for result in results if list(result.costs) == [OWN]]:
         print(f"No peer's answer to compare with: {', '.join(unchecked)}")
-    goals = _goals(what, results)
+    goals = goals_of(what, results, MEAN_RATIO_MAX, PEERS)
     for goal in goals:
         print(f"{goal.what}: {goal.measured}. Goal: {goal.goal}, {'met' if goal.is_met else 'NOT met'}.")
     if not args.only and not args.skip and args.rows == workload.default_rows:
@@ -175,7 +175,7 @@ def _arguments(workload: Workload, description: str | None) -> tuple[argparse.Na
     return args, [each for each in workload.statements if any(fnmatchcase(each.name, p) for p in patterns)]
 
 
-def _goals(what: str, results: list[Result]) -> list[Goal]:
+def goals_of(what: str, results: list[Result], mean_ratio_max: float, peers: Sequence[str]) -> list[Goal]:
     """A statement without a ratio is left out. No goal is met if an answer is missing or differs."""
     ratios = {result.statement.name: result.ratio for result in results if result.ratio is not None}
     if not ratios:
@@ -185,15 +185,15 @@ def _goals(what: str, results: list[Result]) -> list[Goal]:
     def goal(part: str, ratio: float, ratio_max: float) -> Goal:
         return Goal(
             what=f"{what}, {part}",
-            goal=f"<= {ratio_max} of the better peer",
+            goal=f"<= {ratio_max} of {'the better peer' if len(peers) > 1 else peers[0]}",
             measured=f"{ratio:.2f}" + (f" (missing or different answers: {errors})" if errors else ""),
-            peer=", ".join(PEERS),
+            peer=", ".join(peers),
             is_met=ratio <= ratio_max and not errors,
         )
 
     worst = max(ratios, key=ratios.__getitem__)
     return [
-        goal(f"geometric mean of {len(ratios)}", geometric_mean(ratios.values()), MEAN_RATIO_MAX),
+        goal(f"geometric mean of {len(ratios)}", geometric_mean(ratios.values()), mean_ratio_max),
         goal(f"worst ({worst})", ratios[worst], STATEMENT_RATIO_MAX),
     ]
 
