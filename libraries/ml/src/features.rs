@@ -73,7 +73,24 @@ pub fn inverse(scale: f64) -> f64 {
 
 /// Converts a block's value to the index of a category, or to `None` for a missing value.
 pub fn category(value: f64) -> Option<usize> {
-    (!value.is_nan()).then_some(value as usize)
+    (!value.is_nan()).then_some(category_index(value))
+}
+
+/// Like [`category`], but a missing value gives an index beyond any slice.
+#[inline]
+pub fn category_index(value: f64) -> usize {
+    /// Adding this leaves an integer in the lowest bits of a float. A cast takes a dozen instructions.
+    const ROUNDER: f64 = (1u64 << 52) as f64;
+    ((value + ROUNDER).to_bits() ^ ROUNDER.to_bits()) as usize
+}
+
+/// Adds each term to the sum of its row's category, if the row has one.
+pub fn add_by_category(sums: &mut [f64], categories: &[f64], terms: &[f64]) {
+    for (value, term) in categories.iter().zip(terms) {
+        if let Some(sum) = sums.get_mut(category_index(*value)) {
+            *sum += term;
+        }
+    }
 }
 
 /// Returns the number of dimensions of all features.

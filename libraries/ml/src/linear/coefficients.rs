@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    features::{Feature, category, dimensions, inverse, with_offsets},
+    features::{Feature, category_index, dimensions, inverse, with_offsets},
     vectors::add_scaled,
 };
 
@@ -25,9 +25,12 @@ impl Linear {
             for ((feature, offset), values) in with_offsets(features).zip(block.chunks_exact(rows)) {
                 match feature {
                     Feature::Number { .. } => add_scaled(scores, coefficients[offset], values),
-                    Feature::Category { .. } => scores.iter_mut().zip(values).for_each(|(score, value)| {
-                        *score += category(*value).map_or(0.0, |index| coefficients[offset + index]);
-                    }),
+                    Feature::Category { .. } => {
+                        let coefficients = &coefficients[offset..];
+                        for (score, value) in scores.iter_mut().zip(values) {
+                            *score += coefficients.get(category_index(*value)).unwrap_or(&0.0);
+                        }
+                    }
                 }
             }
         }

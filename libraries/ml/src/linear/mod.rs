@@ -1,6 +1,7 @@
 //! Linear and logistic regression.
 
 mod coefficients;
+mod products;
 mod normal_equations;
 mod quasi_newton;
 mod training;

@@ -6,16 +6,20 @@ use thalweg_library::{Result, Subtask};
 use super::{
     coefficients::Linear,
     normal_equations,
+    products::Products,
     quasi_newton::{HISTORY, Point, QuasiNewton},
 };
 use crate::{
     dataset::Dataset,
-    features::{Feature, category, dimensions, inverse, with_offsets},
+    features::{Feature, add_by_category, dimensions, inverse, with_offsets},
     loss::Loss,
     options::Options,
     rounds::{self, Outcome},
     vectors::{dot, sum_by},
 };
+
+/// With more features, the products of all pairs cost more than the passes that they save.
+const PRODUCT_FEATURES_MAX: usize = 100;
 
 /// The penalties are added to the sum of the rows' losses, as in scikit-learn's `Ridge`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -40,7 +44,7 @@ impl LinearOptions {
     pub fn train(&self, subtask: &mut Subtask, data: &mut Dataset) -> Result<(Linear, Outcome)> {
         data.standardize(0.0)?;
         let (loss, intercepts) = Loss::of(data);
-        let objective = Objective::new(self, data, loss, intercepts.len());
+        let mut objective = Objective::new(self, data, loss, intercepts.len());
         let vectors = 4 * HISTORY + 16;
         subtask.reserve(vectors * objective.l1.len() * size_of::<f64>(), "the solver of the linear model")?;
         let is_least_squares = matches!(loss, Loss::Squared { .. }) && self.l1 == 0.0;
@@ -51,6 +55,9 @@ impl LinearOptions {
             return Ok((model, Outcome { rounds: Some(1), loss: Some(loss), converged: Some(true) }));
         }
 
+        if matches!(loss, Loss::Squared { .. }) {
+            objective.products = products_if_cheaper(subtask, data)?;
+        }
         let (mut round, mut solver) = match rounds::restore(subtask, data)? {
             Some(restored) => restored,
             None => {
@@ -78,6 +85,24 @@ impl LinearOptions {
     }
 }
 
+/// Collective: returns the products if there are many categories, and the products are smaller than a
+/// subtask's rows and fit into memory.
+fn products_if_cheaper(subtask: &mut Subtask, data: &mut Dataset) -> Result<Option<Products>> {
+    let features = &data.features;
+    if features.len() > PRODUCT_FEATURES_MAX || dimensions(features) <= normal_equations::DIMENSIONS_MAX {
+        return Ok(None);
+    }
+    let size = Products::size(features);
+    if size > data.totals.rows as usize * (features.len() + 1) / subtask.parallelism() {
+        return Ok(None);
+    }
+    // Summing over the subtasks makes two copies.
+    let bytes = 3 * size * size_of::<f64>();
+    let mut refusals = [f64::from(subtask.reserve(bytes, "the products of the features").is_err())];
+    subtask.sum(&mut refusals)?;
+    (refusals == [0.0]).then(|| Products::sum(subtask, data)).transpose()
+}
+
 /// The mean loss with its penalties. A position has the intercepts, and then the coefficients of each score.
 struct Objective {
     loss: Loss,
@@ -86,6 +111,8 @@ struct Objective {
     /// The weight of the L1 penalty of each coordinate.
     l1: Vec<f64>,
     l2: f64,
+    /// They give the squared loss and its gradient without a pass over the data.
+    products: Option<Products>,
 }
 
 impl Objective {
@@ -95,7 +122,7 @@ impl Objective {
             if let Loss::Squared { label_scale } = loss { inverse(label_scale) } else { 1.0 };
         let mut l1 = vec![0.0; scores];
         l1.resize(scores * (1 + dimensions), options.l1 * per_label_unit / rows);
-        Self { loss, scores, dimensions, l1, l2: options.l2 / rows }
+        Self { loss, scores, dimensions, l1, l2: options.l2 / rows, products: None }
     }
 
     fn model(&self, position: &[f64]) -> Linear {
@@ -106,9 +133,17 @@ impl Objective {
         }
     }
 
-    /// Collective: makes one pass over the data.
-    fn evaluate(&self, subtask: &mut Subtask, data: &mut Dataset, position: Vec<f64>) -> Result<Point> {
-        let (model, mut sums) = (self.model(&position), vec![0.0; position.len() + 1]);
+    /// Collective: returns the gradient and then the loss, both summed over the rows.
+    fn sums(&self, subtask: &mut Subtask, data: &mut Dataset, position: &[f64]) -> Result<Vec<f64>> {
+        if let Some(products) = &self.products {
+            // A row's error is its dot product with these factors, of which the last is the label's.
+            let factors = [position, &[-1.0]].concat();
+            let mut sums = products.multiply(&factors);
+            sums[position.len()] = dot(&sums, &factors).max(0.0) / 2.0;
+            return Ok(sums);
+        }
+        let model = self.model(position);
+        let mut sums = vec![0.0; position.len() + 1];
         data.scan(|features, block, labels, rows| {
             let mut derivatives = model.scores(features, block, rows);
             sums[position.len()] += self.loss.differentiate(&mut derivatives, labels);
@@ -123,6 +158,12 @@ impl Objective {
             }
         })?;
         subtask.sum(&mut sums)?;
+        Ok(sums)
+    }
+
+    /// Collective: makes at most one pass over the data.
+    fn evaluate(&self, subtask: &mut Subtask, data: &mut Dataset, position: Vec<f64>) -> Result<Point> {
+        let sums = self.sums(subtask, data, &position)?;
         let mut gradient = Vec::from_iter(sums.iter().map(|sum| sum / data.totals.rows as f64));
         let (loss, mut penalty) = (gradient.pop().unwrap_or_default(), 0.0);
         for i in self.scores..position.len() {
@@ -137,9 +178,7 @@ fn add_gradient(gradient: &mut [f64], features: &[Feature], block: &[f64], deriv
     for ((feature, offset), values) in with_offsets(features).zip(block.chunks_exact(derivatives.len())) {
         match feature {
             Feature::Number { .. } => gradient[offset] += dot(values, derivatives),
-            Feature::Category { .. } => values.iter().zip(derivatives).for_each(|(value, derivative)| {
-                category(*value).into_iter().for_each(|index| gradient[offset + index] += derivative);
-            }),
+            Feature::Category { .. } => add_by_category(&mut gradient[offset..], values, derivatives),
         }
     }
 }

@@ -3,6 +3,7 @@
 mod setup;
 mod scikit_learn;
 mod features;
+mod categories;
 mod messy_data;
 mod distribution;
 mod bad_input;
