@@ -54,6 +54,11 @@ impl Blocks {
         self.blocks.is_empty()
     }
 
+    /// Returns whether a block was written to the file.
+    pub fn has_spilled(&self) -> bool {
+        self.file.is_some()
+    }
+
     /// Returns a block, with its alignment. Drop it before the next call, which can then use its memory.
     pub fn get(&mut self, index: usize) -> Result<Buffer> {
         let (file, offset, bytes) = match (&self.blocks[index], &self.file) {

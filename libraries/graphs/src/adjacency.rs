@@ -82,6 +82,11 @@ impl Adjacency {
         self.own.contains(&vertex).then(|| self.chunk_ranges.index_of(vertex) - self.first_chunk)
     }
 
+    /// Returns whether some of this subtask's chunks are on disk.
+    pub fn has_spilled(&self) -> bool {
+        self.chunks.has_spilled()
+    }
+
     /// Visits the row of each own vertex, with the vertex's index among the own vertices.
     #[inline]
     pub fn for_each_row(&mut self, mut visit: impl FnMut(usize, Row)) -> Result<()> {

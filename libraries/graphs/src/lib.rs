@@ -20,6 +20,7 @@ mod union_find;
 mod components;
 mod label_propagation;
 mod pagerank;
+mod distance_queue;
 mod shortest_paths;
 mod triangles;
 mod algorithm;

@@ -88,7 +88,7 @@ fn to_numbers(column: &ArrayRef) -> Vec<Option<f64>> {
     numbers.as_primitive::<Float64Type>().iter().map(|number| Some(number? - offset)).collect()
 }
 
-fn batch(edges: &[Edge], id_type: &DataType) -> RecordBatch {
+pub fn batch(edges: &[Edge], id_type: &DataType) -> RecordBatch {
     RecordBatch::try_from_iter([
         ("source", to_ids(edges.iter().map(|edge| edge.0), id_type)),
         ("target", to_ids(edges.iter().map(|edge| edge.1), id_type)),
@@ -219,6 +219,42 @@ fn a_graph_without_vertices_has_no_rows() {
     for case in networkx().swap_remove(0).1 {
         let values = run_integers(2, case.algorithm(&DataType::Int64), &[(None, None, None)]);
         assert_eq!(values.unwrap(), ValueByVertex::new());
+    }
+}
+
+/// A square grid with random weights and ids. A corner has the id 1.
+pub fn road_grid(side: usize) -> Vec<Edge> {
+    let mut random = std::iter::successors(Some(1), |seed| Some(seed * 48_271 % 2_147_483_647));
+    let ids: Vec<i64> = random.by_ref().take(side * side).collect();
+    let across = (0..ids.len()).filter(|i| i % side > 0).map(|i| (i - 1, i));
+    let ends = across.chain((side..ids.len()).map(|i| (i - side, i)));
+    ends.zip(random)
+        .map(|((a, b), seed)| (Some(ids[a]), Some(ids[b]), Some((seed % 20).pow(2) as f64 / 7.0)))
+        .collect()
+}
+
+#[test]
+fn the_distances_on_a_grid_are_those_of_bellman_and_ford() {
+    let grid = road_grid(30);
+    let mut expected = ValueByVertex::from([(1, Some(0.0))]);
+    let mut before = ValueByVertex::new();
+    while expected != before {
+        before.clone_from(&expected);
+        for (from, to, weight) in grid.iter().flat_map(|&(a, b, weight)| [(a, b, weight), (b, a, weight)]) {
+            let Some(&Some(start)) = expected.get(&from.unwrap()) else { continue };
+            let known = expected.entry(to.unwrap()).or_default().get_or_insert(f64::INFINITY);
+            *known = known.min(start + weight.unwrap());
+        }
+    }
+    let case = Case {
+        algorithm: "sssp".into(),
+        weighted: true,
+        source: 1,
+        values: Vec::from_iter(expected),
+        ..Case::default()
+    };
+    for cluster in [Cluster::new(1), Cluster::new(3), Cluster { block_bytes_max: 9000, ..Cluster::new(2) }] {
+        case.check(&cluster, &grid, &DataType::Int64, 0.0);
     }
 }
 
