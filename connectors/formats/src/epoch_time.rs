@@ -36,7 +36,8 @@ impl EpochTime {
         time.map_or(self, |time| Self { seconds: shift(time.naive_utc()).and_utc().timestamp(), ..self })
     }
 
-    fn ticks(self, unit: TimeUnit) -> Result<i64, ArrowError> {
+    /// Returns the value of an Arrow timestamp. Digits beyond its unit are cut off.
+    pub fn ticks(self, unit: TimeUnit) -> Result<i64, ArrowError> {
         let (per_second, nanos_each) = scale(unit);
         let ticks = i128::from(self.seconds) * i128::from(per_second) + i128::from(self.nanos / nanos_each);
         i64::try_from(ticks).map_err(|_| {

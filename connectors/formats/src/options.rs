@@ -134,8 +134,8 @@ const ORC: &[OptionSpec] = &[
     option("orc.compression.strategy", ValueType::OneOf(&["SPEED", "COMPRESSION"]), NO_EFFECT),
     option("orc.encoding.strategy", ValueType::OneOf(&["SPEED", "COMPRESSION"]), NO_EFFECT),
     option("orc.write.format", ValueType::OneOf(&["0.12"]), "The version of written files"),
-    refused("orc.bloom.filter.columns", "bloom filters are not written; readers skip by the row index"),
-    refused("orc.bloom.filter.fpp", "bloom filters are not written; readers skip by the row index"),
+    option("orc.bloom.filter.columns", ValueType::Text, "The columns that get Bloom filters"),
+    option("orc.bloom.filter.fpp", ValueType::Text, "The share of false positives of a Bloom filter"),
 ];
 
 /// The classes of the keys and values of SequenceFiles.

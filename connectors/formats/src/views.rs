@@ -9,7 +9,7 @@ use thalweg_plan::{lanes::first, unchecked};
 /// A view has 32 bits for the offset in a buffer.
 const BUFFER_BYTES_MAX: usize = 1 << 30;
 /// For each length, the bits of an inline string.
-const INLINE_MASKS: [u128; MAX_INLINE_VIEW_LEN as usize + 1] = {
+pub const INLINE_MASKS: [u128; MAX_INLINE_VIEW_LEN as usize + 1] = {
     let (mut masks, mut length) = ([0; _], 0);
     while length <= MAX_INLINE_VIEW_LEN as usize {
         masks[length] = (1 << (8 * length)) - 1;

@@ -2,35 +2,37 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
-use orc_rust::{
-    ArrowSchemaOptions, TimestampPrecision,
-    projection::ProjectionMask,
-    schema::{DataType as OrcType, RootDataType},
-};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema};
+use orc_rust::{ArrowSchemaOptions, TimestampPrecision, schema::DataType as OrcType};
 use thalweg_connector_core::error::Result;
 
-use super::{annotated, footer::Footer, time::SECONDS};
+use super::{annotated, footer::Footer};
 use crate::schema::{self, StoredField, retyped};
 
 /// The columns to decode from one file.
-pub struct Selection {
-    pub root: RootDataType,
-    /// The children of `root` under the table's names.
-    pub decoded: SchemaRef,
+pub struct FileColumns {
+    /// One for each wanted column, or `None` if the file lacks it.
+    pub found: Vec<Option<FileColumn>>,
     /// The wanted columns and fields that the file lacks.
     pub missing: Vec<String>,
-    /// The wanted columns with the file's types, if Hive has [`retyped`] any.
-    pub before_retyping: Option<SchemaRef>,
 }
 
-impl Selection {
+/// A column of the file, or one within it.
+pub struct FileColumn {
+    pub stored: OrcType,
+    /// The table's type, but the file's where Hive has [`retyped`] it.
+    pub data_type: DataType,
+    /// One for each child of `data_type`, or `None` if it is not read.
+    pub children: Vec<Option<FileColumn>>,
+}
+
+impl FileColumns {
     /// Finds the columns `wanted` of `table` in a file, and checks their types.
-    pub fn of(url: &str, footer: &Footer, table: &Schema, wanted: &Schema, is_hive: bool) -> Result<Self> {
+    pub fn of(footer: &Footer, table: &Schema, wanted: &Schema, is_hive: bool) -> Result<Self> {
         let root = footer.metadata.root_data_type();
         let file = file_schema(footer);
         let mut fields = file.fields().to_vec();
-        let mut selected = Vec::new();
+        let mut matched = HashMap::new();
         let mut positions = schema::match_columns(file.fields(), table.fields());
         if is_hive {
             match_renamed(file.fields(), table.fields(), &mut positions);
@@ -38,25 +40,49 @@ impl Selection {
         for (column, found) in table.fields().iter().zip(positions) {
             let Some(position) = found else { continue };
             fields[position] = renamed(&fields[position], column);
-            selected.extend(wanted.fields().find(column.name()).map(|_| position));
+            matched.insert(column.name(), position);
         }
-        selected.sort_unstable();
-        let as_decoded = |leaf: &DataType| match leaf {
-            DataType::Timestamp(..) => SECONDS,
-            other => annotated::stored_type(other).unwrap_or_else(|| other.clone()),
-        };
-        let decoded = selected.iter().map(|position| schema::map_leaves(&fields[*position], &as_decoded));
-        let ids = selected.iter().map(|position| root.children()[*position].data_type().column_index());
-        let decoded = Arc::new(Schema::new(decoded.collect::<Vec<_>>()));
         let file = Schema::new(fields);
         let stored =
             |columns: &Schema| is_hive.then(|| retyped::with_stored_types(file.fields(), columns.fields()));
-        Ok(Self {
-            root: root.project(&ProjectionMask::roots(root, ids)),
-            decoded,
-            missing: schema::check_columns(url, &file, stored(table).as_ref().unwrap_or(table), wanted)?,
-            before_retyping: stored(wanted).filter(|stored| stored.fields() != wanted.fields()).map(Arc::new),
-        })
+        let missing = schema::check_columns(
+            &footer.chunks.file.url,
+            &file,
+            stored(table).as_ref().unwrap_or(table),
+            wanted,
+        )?;
+        let find = |field: &FieldRef| {
+            let position = *matched.get(field.name())?;
+            Some(FileColumn::new(root.children()[position].data_type(), file.field(position), field))
+        };
+        let found = stored(wanted).as_ref().unwrap_or(wanted).fields().iter().map(find).collect();
+        Ok(Self { found, missing })
+    }
+}
+
+impl FileColumn {
+    /// `file` is `stored` under the table's names.
+    fn new(stored: &OrcType, file: &Field, table: &Field) -> Self {
+        let from = schema::children(file.data_type());
+        let to = schema::children(table.data_type());
+        let positions = match stored {
+            OrcType::Struct { .. } => schema::match_fields(&from.into(), &to.into()),
+            _ => (0..from.len()).map(Some).collect(),
+        };
+        let parts = parts(stored);
+        let children = to
+            .iter()
+            .zip(positions)
+            .map(|(field, found)| Some(Self::new(parts[found?].1, &from[found?], field)));
+        Self { stored: stored.clone(), data_type: table.data_type().clone(), children: children.collect() }
+    }
+
+    /// Leaves out those `fields` of a row that are not `read` and may be NULL.
+    pub fn keep_fields(&mut self, fields: &[FieldRef], read: &[String]) {
+        let is_row = matches!(self.stored, OrcType::Struct { .. });
+        for (child, field) in self.children.iter_mut().zip(fields) {
+            child.take_if(|_| is_row && field.is_nullable() && !read.contains(field.name()));
+        }
     }
 }
 

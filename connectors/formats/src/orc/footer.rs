@@ -1,40 +1,41 @@
 //! Reads the footer of an ORC file, and amends it for `orc-rust`.
 //!
 //! The library refuses or panics on valid files without stripe statistics or decimal precisions (Hive 0.11).
-//! Statistics are left out, as nothing is pruned by them.
+//! So it does not get to see statistics.
 
-use std::{collections::HashMap, io::Read as _};
+use std::{collections::HashMap, ops::Range, panic::AssertUnwindSafe, sync::Arc};
 
 use arrow::datatypes::DataType;
 use bytes::Bytes;
+use datafusion::physical_plan::metrics::Count;
+use futures::FutureExt as _;
 use orc_rust::{
-    compression::{Compression, Decompressor},
     proto::{CalendarKind, r#type::Kind},
-    reader::{
-        AsyncChunkReader,
-        metadata::{FileMetadata, read_metadata},
-    },
+    reader::metadata::{FileMetadata, read_metadata},
 };
-use thalweg_connector_core::error::Cause;
+use thalweg_connector_core::error::{Cause, Error};
 
 use super::{
     annotated,
+    chunks::Chunks,
+    file::{OrcFile, TRUNCATED, explain},
     message::{self, Field, put_bytes, put_integer},
+    origin::{self, Origin},
     time::Rebased,
 };
-use crate::{rebase::SPARK_VERSION, varint};
+use crate::rebase::SPARK_VERSION;
 
 // Field numbers from the specification.
 const POSTSCRIPT_FOOTER_LENGTH: u64 = 1;
 const POSTSCRIPT_COMPRESSION: u64 = 2;
+const POSTSCRIPT_CHUNK_SIZE: u64 = 3;
 const POSTSCRIPT_METADATA_LENGTH: u64 = 5;
 const POSTSCRIPT_WRITER_VERSION: u64 = 6;
 const FOOTER_TYPES: u64 = 4;
 const FOOTER_STATISTICS: u64 = 7;
 const FOOTER_WRITER: u64 = 9;
 const FOOTER_CALENDAR: u64 = 11;
-const STATISTICS_TIMESTAMP: u64 = 9;
-const TIMESTAMP_MINIMUM_UTC: u64 = 3;
+const FOOTER_SOFTWARE_VERSION: u64 = 12;
 pub const TYPE_KIND: u64 = 1;
 pub const TYPE_SUBTYPES: u64 = 2;
 pub const TYPE_PRECISION: u64 = 5;
@@ -43,78 +44,89 @@ pub const TYPE_ATTRIBUTES: u64 = 7;
 pub const ATTRIBUTE_KEY: u64 = 1;
 pub const ATTRIBUTE_VALUE: u64 = 2;
 
-const WRITER_JAVA: u64 = 0;
-/// The writer version of Java's ORC 1.4. Hive 2 and its predecessors have lower ones.
-const ORC_1_4: u64 = 6;
-/// The id of the C++ library, which pyarrow uses.
-const WRITER_CPP: u64 = 1;
 /// The first read from the end of a file, which usually covers its footer.
 const TAIL_BYTES: u64 = 16 << 10;
 /// The size of the chunks in which amended bytes are framed.
 const CHUNK_BYTES: usize = 1 << 20;
-const TRUNCATED: &str = "it is shorter than its footer says";
+/// The library panics on some corrupt input.
+pub const UNDECODABLE: &str = "its content cannot be decoded";
 
 /// The footer of a file.
 pub struct Footer {
     pub metadata: FileMetadata,
     pub rebased: Rebased,
-    /// Column ids. pyarrow writes negative nanoseconds before 1970, which the specification does not allow.
-    pub may_have_negative_nanos: Vec<usize>,
+    pub origin: Origin,
+    pub chunks: Arc<Chunks>,
+    /// The place of the statistics of the stripes.
+    statistics: Range<u64>,
     /// The SQL types of the [annotated] columns, by their ids.
     pub annotated: HashMap<usize, DataType>,
     /// The field ids that Iceberg gave the columns, by their ids in the file.
     pub field_ids: HashMap<usize, i32>,
 }
 
-/// Reads the footer of a file.
-pub async fn read(file: &mut impl AsyncChunkReader) -> Result<Footer, Cause> {
-    let tail_start = file.len().await?.saturating_sub(TAIL_BYTES);
-    let tail = file.get_bytes(tail_start, TAIL_BYTES).await?;
+impl Footer {
+    /// Returns the message `StripeStatistics` of each stripe, or none if some are missing or malformed.
+    pub async fn stripe_statistics(&self) -> Result<Vec<Vec<u8>>, Cause> {
+        self.chunks.fetch(vec![self.statistics.clone()]).await?;
+        let encoded = self.chunks.decompress_all(self.statistics.clone()).unwrap_or_default();
+        let stripes =
+            message::fields(&encoded).ok().filter(|all| all.len() == self.metadata.stripe_metadatas().len());
+        Ok(stripes.iter().flatten().map(|stripe| stripe.bytes.to_vec()).collect())
+    }
+}
+
+/// Reads the footer of a file. This read and the later ones count in `fetched_bytes`.
+pub async fn open(file: OrcFile, fetched_bytes: Count) -> Result<Footer, Error> {
+    let url = file.url.clone();
+    let footer = AssertUnwindSafe(read(file, fetched_bytes)).catch_unwind().await;
+    footer.unwrap_or_else(|_| Err(UNDECODABLE.into())).map_err(|error| explain(&url, error))
+}
+
+async fn read(file: OrcFile, fetched_bytes: Count) -> Result<Footer, Cause> {
+    let tail_start = file.file_bytes.saturating_sub(TAIL_BYTES);
+    let tail = file.fetch(&[tail_start..file.file_bytes]).await?.swap_remove(0);
     let (length, rest) = tail.split_last().ok_or(TRUNCATED)?;
     let (rest, postscript) = rest.split_at(rest.len().checked_sub(usize::from(*length)).ok_or(TRUNCATED)?);
-    let length = message::integer(&message::fields(postscript)?, POSTSCRIPT_FOOTER_LENGTH);
-    let start = (tail_start + rest.len() as u64).checked_sub(length).ok_or(TRUNCATED)?;
-    let footer = match start.checked_sub(tail_start) {
-        Some(start) => tail.slice(start as usize..rest.len()),
-        None => file.get_bytes(start, length).await?,
-    };
+    let settings = message::fields(postscript)?;
+    let setting = |number| message::integer(&settings, number);
+    let end = tail_start + rest.len() as u64;
+    let start = end.checked_sub(setting(POSTSCRIPT_FOOTER_LENGTH)).ok_or(TRUNCATED)?;
     // The library hands out its codec only as a part of a file's metadata.
     let codec = parse(&footer_without_columns(), postscript)?.compression();
-    let footer = decompressed(footer, codec)?;
+    let chunk_bytes = setting(POSTSCRIPT_CHUNK_SIZE) as usize;
+    let chunks = Arc::new(Chunks::new(file, (tail_start, tail.clone()), codec, chunk_bytes, fetched_bytes));
+    let footer = chunks.read(start..end).await?;
     let fields = message::fields(&footer)?;
     let metadata = parse(&amended(&fields)?, postscript)?;
-    let is_by_cpp = message::integer(&fields, FOOTER_WRITER) == WRITER_CPP;
+    let origin = Origin {
+        writer: message::integer(&fields, FOOTER_WRITER),
+        version: setting(POSTSCRIPT_WRITER_VERSION),
+        release: String::from_utf8_lossy(message::bytes(&fields, FOOTER_SOFTWARE_VERSION)).into_owned(),
+    };
     Ok(Footer {
-        rebased: rebased(&fields, &message::fields(postscript)?, &metadata),
-        may_have_negative_nanos: if is_by_cpp { early_timestamps(&fields) } else { Vec::new() },
+        rebased: rebased(&fields, &origin, &metadata),
+        origin,
+        chunks,
+        statistics: start.checked_sub(setting(POSTSCRIPT_METADATA_LENGTH)).unwrap_or(start)..start,
         annotated: attributes(&fields, annotated::ATTRIBUTE, annotated::named),
         field_ids: attributes(&fields, "iceberg.id", |id| str::from_utf8(id).ok()?.parse().ok()),
         metadata,
     })
 }
 
-fn rebased(footer: &[Field<'_>], postscript: &[Field<'_>], metadata: &FileMetadata) -> Rebased {
-    let is_by_java = message::integer(footer, FOOTER_WRITER) == WRITER_JAVA;
+fn rebased(footer: &[Field<'_>], origin: &Origin, metadata: &FileMetadata) -> Rebased {
+    let is_by_java = origin.writer == origin::JAVA;
     let (timestamps, dates) = match CalendarKind::try_from(message::integer(footer, FOOTER_CALENDAR) as i32) {
         Ok(CalendarKind::JulianGregorian) => (true, true),
         // The dates of Flink and Hive 3 are Gregorian.
         Ok(CalendarKind::UnknownCalendar) if is_by_java => {
-            let is_by_old_hive = message::integer(postscript, POSTSCRIPT_WRITER_VERSION) < ORC_1_4;
+            let is_by_old_hive = origin.version < origin::ORC_135;
             (true, is_by_old_hive || metadata.user_custom_metadata().contains_key(SPARK_VERSION))
         }
         _ => (false, false),
     };
     Rebased { zone_offsets: is_by_java, timestamps, dates }
-}
-
-/// Returns the ids of the timestamp columns whose minimum is the start of 1970 or earlier.
-fn early_timestamps(footer: &[Field<'_>]) -> Vec<usize> {
-    let is_early = |column: &[Field<'_>]| {
-        message::nested(column, STATISTICS_TIMESTAMP)
-            .any(|bounds| varint::signed(message::integer(&bounds, TIMESTAMP_MINIMUM_UTC)) <= 0)
-    };
-    let columns = message::nested(footer, FOOTER_STATISTICS).enumerate();
-    columns.filter(|(_, column)| is_early(column)).map(|(id, _)| id).collect()
 }
 
 /// Parses the attribute `key` of the columns that have it.
@@ -152,12 +164,8 @@ fn amended_type(id: u64, encoded: &[u8]) -> Result<Vec<u8>, Cause> {
         )
         .into());
     }
-    for &Field { mut bytes, .. } in fields.iter().filter(|field| field.number == TYPE_SUBTYPES) {
-        while !bytes.is_empty() {
-            if message::take_varint(&mut bytes)? <= id {
-                return Err("one of its types contains itself".into());
-            }
-        }
+    if message::integers(&fields, TYPE_SUBTYPES).ok_or(UNDECODABLE)?.iter().any(|child| *child <= id) {
+        return Err("one of its types contains itself".into());
     }
     let mut amended = encoded.to_vec();
     // The library would take a kind that it does not know for BOOLEAN. No table can read a union.
@@ -188,15 +196,8 @@ fn parse(footer: &[u8], postscript: &[u8]) -> Result<FileMetadata, Cause> {
     Ok(read_metadata(&mut Bytes::from(file))?)
 }
 
-/// Decompresses a footer or a stream.
-pub fn decompressed(bytes: Bytes, codec: Option<Compression>) -> Result<Vec<u8>, Cause> {
-    let mut plain = Vec::new();
-    Decompressor::new(bytes, codec, Vec::new()).read_to_end(&mut plain)?;
-    Ok(plain)
-}
-
 /// In a compressed file, puts the bytes into chunks that are marked as not compressed.
-pub fn framed(plain: &[u8], is_compressed: bool) -> Vec<u8> {
+fn framed(plain: &[u8], is_compressed: bool) -> Vec<u8> {
     let chunk = |chunk: &[u8]| [&(chunk.len() << 1 | 1).to_le_bytes()[..3], chunk].concat();
     if is_compressed { plain.chunks(CHUNK_BYTES).flat_map(chunk).collect() } else { plain.to_vec() }
 }

@@ -40,14 +40,30 @@ pub fn fields(mut rest: &[u8]) -> Result<Vec<Field<'_>>, Cause> {
     Ok(fields)
 }
 
+/// Returns a field that is not repeated.
+pub fn find<'a>(fields: &[Field<'a>], number: u64) -> Option<Field<'a>> {
+    fields.iter().rfind(|field| field.number == number).copied()
+}
+
+/// Returns the values of a repeated integer field, packed or not.
+pub fn integers(fields: &[Field<'_>], number: u64) -> Option<Vec<u64>> {
+    let mut values = Vec::new();
+    for &Field { mut bytes, .. } in fields.iter().filter(|field| field.number == number) {
+        while !bytes.is_empty() {
+            values.push(varint::take(&mut bytes)?);
+        }
+    }
+    Some(values)
+}
+
 /// Returns the value of an integer field, which is 0 if it is absent.
 pub fn integer(fields: &[Field<'_>], number: u64) -> u64 {
-    fields.iter().rfind(|field| field.number == number).map_or(0, |field| field.integer)
+    find(fields, number).map_or(0, |field| field.integer)
 }
 
 /// Returns the value of a string field, which is empty if it is absent.
 pub fn bytes<'a>(fields: &[Field<'a>], number: u64) -> &'a [u8] {
-    fields.iter().rfind(|field| field.number == number).map_or(&[], |field| field.bytes)
+    find(fields, number).map_or(&[], |field| field.bytes)
 }
 
 /// Yields the fields of each message in a repeated field. A malformed one has none.
@@ -57,7 +73,7 @@ pub fn nested<'a>(outer: &[Field<'a>], number: u64) -> impl Iterator<Item = Vec<
 }
 
 /// Removes a variable-length integer from the front of `bytes`.
-pub fn take_varint(bytes: &mut &[u8]) -> Result<u64, Cause> {
+fn take_varint(bytes: &mut &[u8]) -> Result<u64, Cause> {
     Ok(varint::take(bytes).ok_or(MALFORMED)?)
 }
 

@@ -1,20 +1,20 @@
-//! Converts the dates and timestamps of an ORC file to what its writer's clock and calendar showed.
+//! Converts the timestamps of an ORC file to what its writer's clock and calendar showed.
 
-use arrow::{
-    array::{ArrayRef, AsArray},
-    datatypes::{DataType, Decimal128Type, TimeUnit},
-    error::ArrowError,
-};
+use arrow::{datatypes::TimeUnit, error::ArrowError};
 use thalweg_plan::functions::zone::Zone;
 
-use super::annotated;
 use crate::{
-    epoch_time::{self, EpochTime, NANOS_PER_SECOND},
-    rebase, schema,
+    epoch_time::{EpochTime, NANOS_PER_SECOND},
+    rebase,
 };
 
-/// Timestamps are decoded as decimal seconds. In any Arrow unit, the library refuses some years or fractions.
-pub const SECONDS: DataType = DataType::Decimal128(38, 9);
+/// Seconds count from the start of 2015.
+const BASE: EpochTime = EpochTime { seconds: 1_420_070_400, nanos: 0 };
+/// The low three bits of the stored nanoseconds tell how many decimal zeros were cut off.
+const FACTORS: [i64; 8] = [1, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
+/// A zone's offset is cached for periods of 36 hours, in which no zone changes it and changes it back.
+const PERIOD_BITS: u32 = 17;
+const CACHED_PERIODS: usize = 4096;
 
 /// What must be [rebased](rebase) in one file.
 #[derive(Debug, Clone, Copy)]
@@ -24,41 +24,93 @@ pub struct Rebased {
     pub dates: bool,
 }
 
-impl Rebased {
-    /// Converts decoded values that are not nested to the table's type. `zone` is the writer's.
-    pub fn convert(self, zone: Zone, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
-        match (array.data_type(), to) {
-            (DataType::Date32, _) if self.dates => schema::cast(&rebase::dates(array), to),
-            (DataType::Decimal128(..), DataType::Timestamp(_, instant)) => {
-                let zone = if instant.is_none() && self.zone_offsets { zone } else { Zone::UTC };
-                let nanos = array.as_primitive::<Decimal128Type>().iter();
-                epoch_time::timestamps(nanos.map(|nanos| Some(self.timestamp(zone, split(nanos?)))), to)
-            }
-            (stored, _) if annotated::stored_type(to).as_ref() == Some(stored) => {
-                annotated::restore(array, to)
-            }
-            _ => schema::cast(array, to),
-        }
-    }
-
-    fn timestamp(self, zone: Zone, decoded: EpochTime) -> EpochTime {
-        if !rebase::affects(decoded) {
-            return decoded;
-        }
-        // The library has shifted the stored instant by the zone's offset instead of Java's.
-        let local = rebase::local(zone, decoded.shifted(|local| zone.instant(local)));
-        if self.timestamps { rebase::timestamp(local) } else { local }
-    }
+/// Decodes the timestamps of one column in one stripe.
+pub struct Timestamps {
+    /// The zone in which the seconds count.
+    zone: Zone,
+    /// The zone whose early and late offsets were Java's.
+    java_zone: Zone,
+    is_julian: bool,
+    unit: TimeUnit,
+    /// Periods with their offsets. Empty for UTC.
+    offsets: Vec<(i64, i64)>,
 }
 
-fn split(nanos: i128) -> EpochTime {
-    let per_second = i128::from(NANOS_PER_SECOND);
-    match i64::try_from(nanos) {
-        // Most values need no 128-bit division.
-        Ok(nanos) => EpochTime::of(nanos, TimeUnit::Nanosecond),
-        Err(_) => EpochTime {
-            seconds: nanos.div_euclid(per_second) as i64,
-            nanos: nanos.rem_euclid(per_second) as i64,
-        },
+impl Timestamps {
+    pub fn new(zone: Zone, java_zone: Zone, is_julian: bool, unit: TimeUnit) -> Self {
+        let offsets = vec![(i64::MAX, 0); if zone == Zone::UTC { 0 } else { CACHED_PERIODS }];
+        Self { zone, java_zone, is_julian, unit, offsets }
+    }
+
+    /// Combines the values of the column's two streams.
+    pub fn ticks(&mut self, seconds: &[i64], nanos: &[i64]) -> Result<Vec<i64>, ArrowError> {
+        match self.unit {
+            TimeUnit::Second => self.ticks_of::<NANOS_PER_SECOND>(seconds, nanos),
+            TimeUnit::Millisecond => self.ticks_of::<1_000_000>(seconds, nanos),
+            TimeUnit::Microsecond => self.ticks_of::<1_000>(seconds, nanos),
+            TimeUnit::Nanosecond => self.ticks_of::<1>(seconds, nanos),
+        }
+    }
+
+    fn ticks_of<const TICK_NANOS: i64>(
+        &mut self,
+        seconds: &[i64],
+        nanos: &[i64],
+    ) -> Result<Vec<i64>, ArrowError> {
+        let base = BASE.shifted(|local| self.zone.instant(local)).seconds;
+        let mut all = seconds.to_vec();
+        for (ticks, nanos) in all.iter_mut().zip(nanos) {
+            let nanos = (nanos >> 3).wrapping_mul(FACTORS[(nanos & 7) as usize]);
+            let seconds = ticks.wrapping_add(base);
+            // Until 2096, no rebasing applies and no unit overflows.
+            *ticks = match (0..4_000_000_000).contains(&seconds) && (0..NANOS_PER_SECOND).contains(&nanos) {
+                true => {
+                    (seconds + self.offset(seconds)) * (NANOS_PER_SECOND / TICK_NANOS) + nanos / TICK_NANOS
+                }
+                false => self.early_or_late(seconds, nanos).ticks(self.unit)?,
+            };
+        }
+        Ok(all)
+    }
+
+    #[inline(always)]
+    fn offset(&mut self, seconds: i64) -> i64 {
+        let period = seconds >> PERIOD_BITS;
+        match self.offsets.get(period as usize % CACHED_PERIODS) {
+            None => 0,
+            Some((cached, offset)) if *cached == period => *offset,
+            Some(_) => self.look_up_offset(seconds),
+        }
+    }
+
+    #[cold]
+    fn look_up_offset(&mut self, seconds: i64) -> i64 {
+        let zone = self.zone;
+        let offset_at = |seconds| {
+            EpochTime { seconds, nanos: 0 }.shifted(|instant| zone.local(instant)).seconds - seconds
+        };
+        let period = seconds >> PERIOD_BITS;
+        let offset = offset_at(period << PERIOD_BITS);
+        if offset != offset_at((period + 1) << PERIOD_BITS) {
+            return offset_at(seconds);
+        }
+        self.offsets[period as usize % CACHED_PERIODS] = (period, offset);
+        offset
+    }
+
+    /// Before 1970, writers round the seconds towards zero, and pyarrow writes negative nanoseconds.
+    #[inline(never)]
+    fn early_or_late(&mut self, seconds: i64, nanos: i64) -> EpochTime {
+        let carry = nanos.div_euclid(NANOS_PER_SECOND) - i64::from(seconds < 0 && nanos > 999_999);
+        let seconds = seconds.saturating_add(carry);
+        let local = EpochTime {
+            seconds: seconds.saturating_add(self.offset(seconds)),
+            nanos: nanos.rem_euclid(NANOS_PER_SECOND),
+        };
+        if !rebase::affects(local) {
+            return local;
+        }
+        let local = rebase::local(self.java_zone, local.shifted(|local| self.java_zone.instant(local)));
+        if self.is_julian { rebase::timestamp(local) } else { local }
     }
 }

@@ -10,6 +10,7 @@ mod written;
 mod random;
 mod avro_written;
 mod orc;
+mod orc_filtered;
 mod pinned;
 mod sequence_file;
 mod hive_text;

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 use super::{random, rows, table};
 use crate::{FileFormat::Orc, encode::encoder};
 
-const COLUMNS: &str = "b BOOLEAN, t TINYINT, s SMALLINT, i INT NOT NULL, l BIGINT, f FLOAT, d DOUBLE, \
+pub const COLUMNS: &str = "b BOOLEAN, t TINYINT, s SMALLINT, i INT NOT NULL, l BIGINT, f FLOAT, d DOUBLE, \
     v STRING, y BYTES, n DECIMAL(38, 4), c DECIMAL(9, 2), dt DATE, tm TIME(3), tu TIME(9), ts TIMESTAMP(3), \
     tn TIMESTAMP(9), tz TIMESTAMP_LTZ(6), ym INTERVAL YEAR TO MONTH, ds INTERVAL DAY TO SECOND, \
     a ARRAY<BOOLEAN NOT NULL>, m MAP<STRING, TIME(6)>, \
@@ -150,9 +150,12 @@ fn memory_stays_below_the_stripe_size() {
 
 #[test]
 fn options_out_of_range_are_refused() {
-    for (option, value) in
-        [("compress.size", "8mb"), ("stripe.size", "0"), ("dictionary.key.threshold", "most")]
-    {
+    for (option, value) in [
+        ("compress.size", "8mb"),
+        ("stripe.size", "0"),
+        ("dictionary.key.threshold", "most"),
+        ("bloom.filter.fpp", "1"),
+    ] {
         let error = table(Orc, "i INT").with(option, value).write(&[]).unwrap_err();
         assert!(error.contains(&format!("`orc.{option}` cannot be `{value}`")), "{error}");
     }

@@ -3,6 +3,7 @@
 //! The nodes do no I/O themselves. A worker registers implementations of [`OpenExchange`] and [`OpenSource`]
 //! in the session config of the task that runs the fragment.
 
+pub mod scan_filter;
 pub mod connector_source;
 pub mod exchange_source;
 pub mod key_filter;
@@ -27,6 +28,7 @@ pub use inserted_rows::{InsertedRows, InsertedRowsVertex};
 pub use nesting::TOO_DEEP;
 pub use own_partition::own_partition;
 pub use runtime_filtered_scan::RuntimeFilteredScanExec;
+pub use scan_filter::{Condition, ScanFilter};
 pub use shared::SharedExec;
 pub use splits::put_splits;
 pub use term_input::{term_input, term_input_index};

@@ -13,11 +13,16 @@ use thalweg_connector_core::error::{Error, Result};
 use super::{
     super::{
         annotated,
+        bloom::{self, BloomFilter},
         footer::{
             ATTRIBUTE_KEY, ATTRIBUTE_VALUE, TYPE_ATTRIBUTES, TYPE_KIND, TYPE_PRECISION, TYPE_SCALE,
             TYPE_SUBTYPES,
         },
         message::{put_bytes, put_integer, put_packed},
+        stripe::{
+            ENCODING_BLOOM, ENCODING_DICTIONARY_SIZE, ENCODING_KIND, ENTRY_POSITIONS, ENTRY_STATISTICS,
+            INDEX_ENTRY,
+        },
     },
     statistics::Statistics,
     stream::{Bits, Chunker, Finished},
@@ -27,11 +32,6 @@ use crate::schema;
 
 // Field numbers from the specification.
 const TYPE_FIELD_NAMES: u64 = 3;
-const ENCODING_KIND: u64 = 1;
-const ENCODING_DICTIONARY_SIZE: u64 = 2;
-const INDEX_ENTRY: u64 = 1;
-const ENTRY_POSITIONS: u64 = 1;
-const ENTRY_STATISTICS: u64 = 2;
 
 /// The encoder of one column. A file keeps them in pre-order, where a column's position is its id.
 pub struct Column {
@@ -49,12 +49,17 @@ pub struct Column {
     /// The statistics of the stripe's row groups.
     row_groups: Vec<Statistics>,
     of_file: Statistics,
+    /// Set if the column has Bloom filters.
+    empty_bloom_filter: Option<BloomFilter>,
+    /// Those of the stripe's row groups.
+    bloom_filters: Vec<BloomFilter>,
 }
 
 /// What a column adds to a stripe. All but the streams are encoded messages.
 pub struct StripePart {
     pub streams: Vec<Finished>,
     pub index: Vec<u8>,
+    pub bloom_index: Vec<u8>,
     pub encoding: Vec<u8>,
     pub statistics: Vec<u8>,
 }
@@ -86,6 +91,8 @@ impl Column {
             present: Bits::default(),
             row_groups: Vec::new(),
             of_file: Statistics::default(),
+            empty_bloom_filter: None,
+            bloom_filters: Vec::new(),
         });
         for child in schema::children(data_type) {
             let child_name = match data_type {
@@ -100,7 +107,17 @@ impl Column {
         Ok(())
     }
 
+    /// Gives each row group a Bloom filter if `name` is `*`, this column or one around it.
+    pub fn add_bloom_filters(&mut self, name: &str, empty: &BloomFilter) {
+        let is_named = name == "*"
+            || format!("{}.", self.name).to_lowercase().starts_with(&format!("{name}.").to_lowercase());
+        if is_named && !self.stored_type.is_nested() && self.stored_type != DataType::Boolean {
+            self.empty_bloom_filter = Some(empty.clone());
+        }
+    }
+
     pub fn start_row_group(&mut self) {
+        self.bloom_filters.extend(self.empty_bloom_filter.clone());
         self.present.mark();
         self.values.mark();
         self.row_groups.push(Statistics::default());
@@ -130,6 +147,10 @@ impl Column {
                      cannot hold as DAY TO SECOND; write it as a number or a string"
                 ))
             })?;
+        }
+        if let Some(filter) = self.bloom_filters.last_mut() {
+            let hashes = bloom::hashes(&array).map_err(|error| Error::Rows(error.into()))?;
+            hashes.into_iter().for_each(|hash| filter.insert(hash));
         }
         statistics.values += array.len() as u64;
         if !array.is_empty() {
@@ -162,7 +183,9 @@ impl Column {
     /// Compresses what has been written, and returns the memory in use.
     pub fn compress(&mut self, chunker: &mut Chunker) -> io::Result<usize> {
         self.check_dictionary(false, chunker)?;
-        Ok(self.present.held_bytes() + self.values.compress(chunker)? + size_of_val(&self.row_groups[..]))
+        let bloom_bytes = self.bloom_filters.first().map_or(0, |filter| filter.bits.len());
+        let index_bytes = self.row_groups.len() * (size_of::<Statistics>() + bloom_bytes);
+        Ok(self.present.held_bytes() + self.values.compress(chunker)? + index_bytes)
     }
 
     pub fn finish_stripe(&mut self, chunker: &mut Chunker) -> io::Result<StripePart> {
@@ -194,7 +217,20 @@ impl Column {
             put_bytes(&mut entry, ENTRY_STATISTICS, &statistics.encode(&self.stored_type));
             put_bytes(&mut index, INDEX_ENTRY, &entry);
         }
-        Ok(StripePart { streams, index, encoding, statistics: of_stripe.encode(&self.stored_type) })
+        let mut bloom_index = Vec::new();
+        self.bloom_filters
+            .drain(..)
+            .for_each(|filter| put_bytes(&mut bloom_index, INDEX_ENTRY, &filter.encode()));
+        if !bloom_index.is_empty() {
+            put_integer(&mut encoding, ENCODING_BLOOM, bloom::VERSION);
+        }
+        Ok(StripePart {
+            streams,
+            index,
+            bloom_index,
+            encoding,
+            statistics: of_stripe.encode(&self.stored_type),
+        })
     }
 
     /// Returns the message `ColumnStatistics` for all finished stripes.

@@ -11,7 +11,13 @@ use orc_rust::proto::{CalendarKind, stream::Kind};
 use thalweg_connector_core::{error::Result, options::TableOptions};
 
 use super::{
-    super::message::{put_bytes, put_integer, put_packed},
+    super::{
+        bloom::BloomFilter,
+        message::{put_bytes, put_integer, put_packed},
+        stripe::{
+            STREAM_COLUMN, STREAM_KIND, STREAM_LENGTH, STRIPE_ENCODINGS, STRIPE_STREAMS, STRIPE_WRITER_ZONE,
+        },
+    },
     column::Column,
     settings::Settings,
     stream::Chunker,
@@ -19,12 +25,6 @@ use super::{
 use crate::{block_codec::failed, encode_file::EncodeFile};
 
 // Field numbers from the specification.
-const STREAM_KIND: u64 = 1;
-const STREAM_COLUMN: u64 = 2;
-const STREAM_LENGTH: u64 = 3;
-const STRIPE_STREAMS: u64 = 1;
-const STRIPE_ENCODINGS: u64 = 2;
-const STRIPE_WRITER_ZONE: u64 = 3;
 const STRIPE_STATISTICS_COLUMNS: u64 = 1;
 const METADATA_STRIPES: u64 = 1;
 const FOOTER_HEADER_LENGTH: u64 = 1;
@@ -79,6 +79,13 @@ impl OrcEncoder {
             &DataType::Struct(schema.fields().clone()),
             settings.dictionary_threshold,
         )?;
+        if let (Some(names), Some(rows)) = (options.text("orc.bloom.filter.columns"), settings.row_group_rows)
+        {
+            let empty = BloomFilter::new(rows.min(settings.stripe_rows), settings.bloom_false_positives);
+            for name in names.split(',') {
+                columns.iter_mut().for_each(|column| column.add_bloom_filters(name.trim(), &empty));
+            }
+        }
         Ok(Self {
             chunker: Chunker::new(&settings).map_err(failed)?,
             settings,
@@ -109,6 +116,10 @@ impl OrcEncoder {
             for (id, part) in parts.iter_mut().enumerate() {
                 let index = self.chunker.whole(std::mem::take(&mut part.index))?;
                 self.put_stream(&mut footer, id, Kind::RowIndex, vec![index]);
+                if !part.bloom_index.is_empty() {
+                    let index = self.chunker.whole(std::mem::take(&mut part.bloom_index))?;
+                    self.put_stream(&mut footer, id, Kind::BloomFilterUtf8, vec![index]);
+                }
             }
         }
         let data_start = self.offset;

@@ -12,6 +12,7 @@ const CHUNK_BYTES_MAX: u64 = (1 << 23) - 1;
 /// The offsets of a dictionary, and those in which readers hold it, have 32 bits.
 const STRIPE_BYTES_MAX: u64 = 1 << 30;
 const THRESHOLD: &str = "orc.dictionary.key.threshold";
+const FALSE_POSITIVES: &str = "orc.bloom.filter.fpp";
 
 /// The options with their defaults, which are those of Flink's ORC library.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +25,7 @@ pub struct Settings {
     pub row_group_rows: Option<usize>,
     /// A column of strings has a dictionary while at most this share of its values is distinct.
     pub dictionary_threshold: f64,
+    pub bloom_false_positives: f64,
 }
 
 impl Settings {
@@ -39,6 +41,8 @@ impl Settings {
             |name: &str, default: u64| options.value(name).unwrap_or(default).min(i32::MAX as u64) as usize;
         let codec = options.text("orc.compress").unwrap_or("ZLIB").to_ascii_uppercase();
         let threshold = if options.contains_key(THRESHOLD) { options.value(THRESHOLD) } else { Some(0.8) };
+        let false_positives =
+            if options.contains_key(FALSE_POSITIVES) { options.value(FALSE_POSITIVES) } else { Some(0.05) };
         let has_index = options.value("orc.create.index").unwrap_or(true);
         Ok(Self {
             compression: CompressionKind::from_str_name(&codec).unwrap_or(CompressionKind::Zlib),
@@ -49,6 +53,9 @@ impl Settings {
             dictionary_threshold: threshold
                 .filter(|share| (0.0..=1.0).contains(share))
                 .ok_or_else(|| invalid(options, THRESHOLD, "a number from 0 to 1"))?,
+            bloom_false_positives: false_positives
+                .filter(|share| 0.0 < *share && *share < 1.0)
+                .ok_or_else(|| invalid(options, FALSE_POSITIVES, "a number above 0 and below 1"))?,
         })
     }
 }

@@ -2,32 +2,11 @@
 
 use arrow::datatypes::{DataType, Decimal128Type, DecimalType as _, TimeUnit};
 
-use super::super::message::{put_bytes, put_double, put_integer};
+use super::super::{
+    bounds::numbers::*,
+    message::{put_bytes, put_double, put_integer},
+};
 use crate::{epoch_time::EpochTime, varint};
-
-// Field numbers from the specification.
-const VALUES: u64 = 1;
-const INTEGERS: u64 = 2;
-const DOUBLES: u64 = 3;
-const STRINGS: u64 = 4;
-const BOOLEANS: u64 = 5;
-const DECIMALS: u64 = 6;
-const DATES: u64 = 7;
-const BINARIES: u64 = 8;
-const TIMESTAMPS: u64 = 9;
-const HAS_NULL: u64 = 10;
-const COLLECTIONS: u64 = 12;
-const MINIMUM: u64 = 1;
-const MAXIMUM: u64 = 2;
-const SUM: u64 = 3;
-/// The only field of the statistics of booleans and of bytes.
-const TOTAL: u64 = 1;
-const LOWER_BOUND: u64 = 4;
-const UPPER_BOUND: u64 = 5;
-const MINIMUM_UTC: u64 = 3;
-const MAXIMUM_UTC: u64 = 4;
-const MINIMUM_NANOS: u64 = 5;
-const MAXIMUM_NANOS: u64 = 6;
 
 /// A longer minimum or maximum is replaced by a bound, as in Java's writer.
 const STRING_BYTES_MAX: usize = 1024;

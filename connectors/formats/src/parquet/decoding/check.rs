@@ -1,21 +1,18 @@
 //! Applies one condition to the selected rows of a window, and learns how many it drops.
 
-use std::{ops::Range, sync::Arc};
+use std::{any::Any, ops::Range, sync::Arc};
 
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions, new_null_array},
+    array::{Array as _, ArrayRef, RecordBatch, RecordBatchOptions, new_null_array},
     buffer::BooleanBuffer,
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
-    common::Result,
-    physical_expr::{
-        PhysicalExprRef,
-        utils::{collect_columns, reassign_expr_columns},
-    },
+    common::{DataFusionError, Result},
+    physical_expr::utils::{collect_columns, reassign_expr_columns},
 };
 
-use super::{column::Column, selection::Selection, values::Values};
+use super::{Condition, selection::Selection};
 
 /// After an optional condition has kept most rows of a window, it is not applied to the next. The pause doubles
 /// each time, up to this many windows. It starts short because the cutoff of a Top-N soon gets strict.
@@ -24,23 +21,21 @@ const REST_WINDOWS_MAX: usize = 32;
 const NUMBER_COST: f64 = 2.0;
 const STRING_COST: f64 = 8.0;
 
-/// A condition that a scan applies, in any order and also to values of rows that another one has dropped.
-#[derive(Clone, Debug)]
-pub struct Condition {
-    pub expression: PhysicalExprRef,
-    /// Whether the condition only saves later work, so that rows which fail it may be kept.
-    pub is_optional: bool,
-}
+/// A column of a Parquet row group or an ORC stripe. It reads windows in ascending order, and need not be asked
+/// for each.
+pub trait CheckedColumn {
+    type Error: From<DataFusionError>;
 
-impl Condition {
-    /// Returns for each row whether the condition is true.
-    pub fn evaluate(&self, batch: &RecordBatch) -> Result<BooleanBuffer> {
-        let outcome = self.expression.evaluate(batch)?.into_array(batch.num_rows())?;
-        let Some(outcome) = outcome.as_boolean_opt() else {
-            return Ok(BooleanBuffer::new_unset(batch.num_rows()));
-        };
-        Ok(outcome.nulls().map_or_else(|| outcome.values().clone(), |nulls| nulls.inner() & outcome.values()))
-    }
+    /// Reads `window`, unless it is the current one.
+    fn load(&mut self, window: &Range<usize>) -> Result<(), Self::Error>;
+    /// Returns the values of the selected rows, of which there must be some.
+    fn take(&self, selection: &Selection) -> Result<ArrayRef, Self::Error>;
+    /// Returns the dictionary and its size, if all of the window's codes refer to it.
+    fn dictionary(&self) -> Option<(Arc<dyn Any + Send + Sync>, usize)>;
+    /// Returns the values in that dictionary, unless one is invalid.
+    fn entries(&self) -> Option<ArrayRef>;
+    /// Keeps the rows whose entry in that dictionary passes.
+    fn retain(&self, selection: &mut Selection, passes: &[bool], null_passes: bool);
 }
 
 /// A condition on some of the columns that are read from a file.
@@ -59,9 +54,10 @@ pub struct Check {
 
 /// The outcomes for one dictionary.
 struct DictionaryOutcomes {
-    dictionary: Arc<Values>,
+    dictionary: Arc<dyn Any + Send + Sync>,
     /// The outcome for each entry, then for NULL. Empty if one of them failed, which only a row may report.
     passes: Vec<bool>,
+    rejects_all: bool,
 }
 
 impl Check {
@@ -93,6 +89,11 @@ impl Check {
         self.columns.contains(&column)
     }
 
+    /// Returns whether neither NULL nor any entry of the current dictionary passes.
+    pub fn rejects_dictionary(&self) -> bool {
+        self.outcomes.as_ref().is_some_and(|outcomes| outcomes.rejects_all)
+    }
+
     /// Returns what it has cost to drop a row. Conditions are applied in this order.
     pub fn rank(&self) -> f64 {
         let cost = |field: &Arc<Field>| match field.data_type() {
@@ -111,13 +112,13 @@ impl Check {
     }
 
     /// Removes the rows that fail from `selection`. The row group has `rows_left` from `window` on.
-    pub fn apply(
+    pub fn apply<C: CheckedColumn>(
         &mut self,
-        columns: &mut [Column],
+        columns: &mut [C],
         window: &Range<usize>,
         rows_left: usize,
         selection: &mut Selection,
-    ) -> Result<()> {
+    ) -> Result<(), C::Error> {
         if self.resting > 0 {
             self.resting -= 1;
             return Ok(());
@@ -140,23 +141,29 @@ impl Check {
     }
 
     /// Evaluates the condition once for each entry of a dictionary, if there are far fewer than rows.
-    fn apply_by_code(&mut self, columns: &[Column], expected_rows: usize, selection: &mut Selection) -> bool {
+    fn apply_by_code(
+        &mut self,
+        columns: &[impl CheckedColumn],
+        expected_rows: usize,
+        selection: &mut Selection,
+    ) -> bool {
         let [column] = self.columns[..] else { return false };
         let column = &columns[column];
-        let Some(dictionary) = column.dictionary() else { return false };
-        if !self.outcomes.as_ref().is_some_and(|outcomes| Arc::ptr_eq(&outcomes.dictionary, dictionary)) {
-            if dictionary.len() > expected_rows / 2 {
+        let Some((dictionary, size)) = column.dictionary() else { return false };
+        if !self.outcomes.as_ref().is_some_and(|outcomes| Arc::ptr_eq(&outcomes.dictionary, &dictionary)) {
+            if size > expected_rows / 2 {
                 return false;
             }
-            let passes = self.judge(column, dictionary).unwrap_or_default();
-            self.outcomes = Some(DictionaryOutcomes { dictionary: Arc::clone(dictionary), passes });
+            let passes = column.entries().and_then(|entries| self.judge(&entries).ok()).unwrap_or_default();
+            let rejects_all = !passes.is_empty() && !passes.contains(&true);
+            self.outcomes = Some(DictionaryOutcomes { dictionary, passes, rejects_all });
         }
         let outcomes = self.outcomes.as_ref().and_then(|outcomes| outcomes.passes.split_last());
         outcomes.inspect(|(null_passes, passes)| column.retain(selection, passes, **null_passes)).is_some()
     }
 
-    fn judge(&self, column: &Column, dictionary: &Values) -> Result<Vec<bool>> {
-        let entries = self.evaluate(vec![column.array_of(dictionary)?], dictionary.len())?;
+    fn judge(&self, dictionary: &ArrayRef) -> Result<Vec<bool>> {
+        let entries = self.evaluate(vec![Arc::clone(dictionary)], dictionary.len())?;
         let null = self.evaluate(vec![new_null_array(self.schema.field(0).data_type(), 1)], 1)?;
         let mut passes = Vec::with_capacity(entries.len() + 1);
         passes.extend((0..entries.len()).map(|code| entries.value(code)));

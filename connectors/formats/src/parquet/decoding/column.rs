@@ -1,15 +1,17 @@
 //! One column of a row group, with the codes of the window that was last asked for.
 
-use std::{ops::Range, sync::Arc};
+use std::{any::Any, ops::Range, sync::Arc};
 
 use arrow::{
     array::{Array, ArrayRef},
     buffer::{BooleanBuffer, NullBuffer},
     compute::concat,
 };
-use parquet::errors::Result;
+use datafusion::error::DataFusionError;
+use parquet::errors::{ParquetError, Result};
 
 use super::{
+    check::CheckedColumn,
     pages::{OpenPage, Pages},
     selection::Selection,
     validity::Validity,
@@ -41,8 +43,57 @@ impl Column {
         Self { pages, page: None, window: 0..0, codes, validity, parts }
     }
 
-    /// Reads the codes of `window`, unless it is the current one.
-    pub fn load(&mut self, window: &Range<usize>) -> Result<()> {
+    fn skip(&mut self, mut rows: usize) -> Result<()> {
+        if self.page.as_ref().is_none_or(|page| page.rows_left <= rows) {
+            rows -= self.page.take().map_or(0, |page| page.rows_left);
+            rows -= self.pages.skip(rows)?;
+        }
+        while rows > 0 {
+            let page = current(&mut self.page, &mut self.pages)?;
+            let count = rows.min(page.rows_left).min(self.codes.len());
+            self.validity.reset(count);
+            page.read(0, &mut self.codes[..count], &mut self.validity)?;
+            rows -= count;
+        }
+        Ok(())
+    }
+
+    /// Returns the dictionary, if it has values and all of the window's codes refer to it.
+    fn only_dictionary(&self) -> Option<&Arc<Values>> {
+        match self.parts.as_slice() {
+            [only] if self.pages.is_dictionary(&only.values) && only.values.len() > 0 => Some(&only.values),
+            _ => None,
+        }
+    }
+
+    fn take_part(&self, part: &Part, rows: Option<&[u32]>) -> Result<ArrayRef> {
+        let (layout, start) = (&self.pages.layout, part.rows.start);
+        let Some(rows) = rows else {
+            let (codes, first) = (&self.codes[part.rows.clone()], self.codes[start] as usize);
+            let is_range = part.is_plain && !self.has_nulls();
+            let picks =
+                if is_range { Positions::Range(first..first + codes.len()) } else { Positions::Codes(codes) };
+            return part.values.pick(layout, &picks, self.nulls(|| self.validity.slice(part.rows.clone())));
+        };
+        let codes: Vec<u32> = rows.iter().map(|row| self.codes[*row as usize]).collect();
+        let is_valid = |index: usize| self.validity.is_valid(rows[index] as usize);
+        let nulls = self.nulls(|| BooleanBuffer::collect_bool(rows.len(), is_valid));
+        part.values.pick(layout, &Positions::Codes(&codes), nulls)
+    }
+
+    fn has_nulls(&self) -> bool {
+        self.validity.null_count > 0
+    }
+
+    fn nulls(&self, valid: impl FnOnce() -> BooleanBuffer) -> Option<NullBuffer> {
+        self.has_nulls().then(|| NullBuffer::new(valid())).filter(|nulls| nulls.null_count() > 0)
+    }
+}
+
+impl CheckedColumn for Column {
+    type Error = DataFusionError;
+
+    fn load(&mut self, window: &Range<usize>) -> Result<(), Self::Error> {
         if self.window == *window {
             return Ok(());
         }
@@ -69,36 +120,7 @@ impl Column {
         Ok(())
     }
 
-    fn skip(&mut self, mut rows: usize) -> Result<()> {
-        if self.page.as_ref().is_none_or(|page| page.rows_left <= rows) {
-            rows -= self.page.take().map_or(0, |page| page.rows_left);
-            rows -= self.pages.skip(rows)?;
-        }
-        while rows > 0 {
-            let page = current(&mut self.page, &mut self.pages)?;
-            let count = rows.min(page.rows_left).min(self.codes.len());
-            self.validity.reset(count);
-            page.read(0, &mut self.codes[..count], &mut self.validity)?;
-            rows -= count;
-        }
-        Ok(())
-    }
-
-    /// Returns the dictionary, if it has values and all of the window's codes refer to it.
-    pub fn dictionary(&self) -> Option<&Arc<Values>> {
-        match self.parts.as_slice() {
-            [only] if self.pages.is_dictionary(&only.values) && only.values.len() > 0 => Some(&only.values),
-            _ => None,
-        }
-    }
-
-    /// Returns all of `values` as an array.
-    pub fn array_of(&self, values: &Values) -> Result<ArrayRef> {
-        values.pick(&self.pages.layout, &Positions::Range(0..values.len()), None)
-    }
-
-    /// Keeps the rows whose entry in the [dictionary](Self::dictionary) passes.
-    pub fn retain(&self, selection: &mut Selection, passes: &[bool], null_passes: bool) {
+    fn retain(&self, selection: &mut Selection, passes: &[bool], null_passes: bool) {
         // NULLs have code 0, so they need no test of their own if that code has their outcome.
         let differs = self.has_nulls() && passes[0] != null_passes;
         if differs && null_passes {
@@ -111,10 +133,9 @@ impl Column {
         }
     }
 
-    /// Returns the values of the selected rows, of which there must be some.
-    pub fn take(&self, selection: &Selection) -> Result<ArrayRef> {
+    fn take(&self, selection: &Selection) -> Result<ArrayRef, Self::Error> {
         if let [only] = self.parts.as_slice() {
-            return self.take_part(only, selection.rows());
+            return Ok(self.take_part(only, selection.rows())?);
         }
         let part = |part: &Part| {
             let position = |rows: &[u32], bound| rows.partition_point(|row| (*row as usize) < bound);
@@ -124,30 +145,17 @@ impl Column {
             self.take_part(part, rows)
         };
         let arrays = self.parts.iter().map(part).collect::<Result<Vec<_>>>()?;
-        Ok(concat(&arrays.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?)
+        Ok(concat(&arrays.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())
+            .map_err(ParquetError::from)?)
     }
 
-    fn take_part(&self, part: &Part, rows: Option<&[u32]>) -> Result<ArrayRef> {
-        let (layout, start) = (&self.pages.layout, part.rows.start);
-        let Some(rows) = rows else {
-            let (codes, first) = (&self.codes[part.rows.clone()], self.codes[start] as usize);
-            let is_range = part.is_plain && !self.has_nulls();
-            let picks =
-                if is_range { Positions::Range(first..first + codes.len()) } else { Positions::Codes(codes) };
-            return part.values.pick(layout, &picks, self.nulls(|| self.validity.slice(part.rows.clone())));
-        };
-        let codes: Vec<u32> = rows.iter().map(|row| self.codes[*row as usize]).collect();
-        let is_valid = |index: usize| self.validity.is_valid(rows[index] as usize);
-        let nulls = self.nulls(|| BooleanBuffer::collect_bool(rows.len(), is_valid));
-        part.values.pick(layout, &Positions::Codes(&codes), nulls)
+    fn dictionary(&self) -> Option<(Arc<dyn Any + Send + Sync>, usize)> {
+        self.only_dictionary().map(|values| (Arc::clone(values) as _, values.len()))
     }
 
-    fn has_nulls(&self) -> bool {
-        self.validity.null_count > 0
-    }
-
-    fn nulls(&self, valid: impl FnOnce() -> BooleanBuffer) -> Option<NullBuffer> {
-        self.has_nulls().then(|| NullBuffer::new(valid())).filter(|nulls| nulls.null_count() > 0)
+    fn entries(&self) -> Option<ArrayRef> {
+        let values = self.only_dictionary()?;
+        values.pick(&self.pages.layout, &Positions::Range(0..values.len()), None).ok()
     }
 }
 

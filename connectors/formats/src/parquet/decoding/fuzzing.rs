@@ -19,6 +19,7 @@ use parquet::{
 };
 
 use super::{
+    check::CheckedColumn as _,
     column::Column,
     corrupt,
     pages::Pages,
@@ -92,7 +93,7 @@ fn column_of(bits: u8) -> (Field, Compression) {
     (field, if bits & 16 != 0 { Compression::SNAPPY } else { Compression::UNCOMPRESSED })
 }
 
-fn decode(column: u8, skipped: u8, pages: &[u8]) -> Result<Vec<ArrayRef>> {
+fn decode(column: u8, skipped: u8, pages: &[u8]) -> datafusion::error::Result<Vec<ArrayRef>> {
     let (field, compression) = column_of(column);
     let stored = ArrowSchemaConverter::new().convert(&Schema::new(vec![field.clone()]))?.column(0);
     let layout = Layout::of(&stored, field.data_type()).expect("the type is flat");

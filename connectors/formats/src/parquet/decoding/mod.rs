@@ -12,17 +12,18 @@ mod validity;
 mod hybrid;
 mod values;
 mod pages;
-mod selection;
+pub(crate) mod selection;
 mod column;
-mod check;
+pub(crate) mod check;
 mod rows;
 pub(crate) mod fuzzing;
 #[cfg(test)]
 mod tests;
 
 use parquet::errors::ParquetError;
+pub use thalweg_plan::exec::Condition;
 
-pub use self::{check::Condition, rows::Decoder, values::is_flat};
+pub use self::{rows::Decoder, values::is_flat};
 
 fn corrupt(what: &str) -> ParquetError {
     ParquetError::General(what.to_owned())

@@ -16,12 +16,12 @@ use datafusion::{
 };
 use parquet::{
     arrow::parquet_column,
-    errors::ParquetError,
     file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData},
 };
 
 use super::{
-    check::{Check, Condition},
+    Condition,
+    check::{Check, CheckedColumn as _},
     column::Column,
     corrupt,
     pages::{Pages, is_readable},
@@ -158,7 +158,7 @@ impl Decoder {
             column.load(&group.window)?;
             column.take(&self.selection)
         });
-        let columns = columns.collect::<Result<_, ParquetError>>()?;
+        let columns = columns.collect::<Result<_>>()?;
         let options = RecordBatchOptions::new().with_row_count(Some(self.selection.len()));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.projected), columns, &options)?;
         let columns =
