@@ -27,14 +27,9 @@ use thalweg_formats::parquet::{
     decoding::is_flat,
     filtered_file::{FilteredFiles, Opener, Pushdown},
 };
+pub use thalweg_plan::exec::scan_filter::{DROPPED_ROWS, SKIPPED_GROUPS, SKIPPED_SPLITS};
 
 use crate::many_files;
-
-/// The name of the metric that counts the rows which a scan has read and not returned.
-pub const DROPPED_ROWS: &str = "dropped_rows";
-/// The names of the metrics that count what statistics have ruled out. They are those of DataFusion's scan.
-pub const SKIPPED_SPLITS: &str = "files_ranges_pruned_statistics";
-pub const SKIPPED_GROUPS: &str = "row_groups_pruned_statistics";
 
 /// Describes a scan, to which conditions can be added.
 #[derive(Clone, Debug)]

@@ -23,10 +23,11 @@ use thalweg_connector_core::{
 use thalweg_formats::{
     FileFormat,
     malformed::Decoded,
+    orc::Pushdown,
     text::{DamagePolicy, TextRange},
 };
 use thalweg_graph::source::Split;
-use thalweg_plan::exec::ConnectorScan;
+use thalweg_plan::exec::{ConnectorScan, ScanFilter};
 
 use crate::{
     dead_letters::DeadLetters, decoding::SplitDecoder, files::TableFile, metadata,
@@ -48,6 +49,10 @@ struct Scan {
     skipped: Count,
     /// Set if the format is Parquet.
     parquet: Option<ParquetFiles>,
+    /// Set only if the format is ORC.
+    filter: Option<ScanFilter>,
+    /// All columns of the table.
+    table_schema: SchemaRef,
 }
 
 /// Reads the splits one after another as batches of `schema`. Skipped records and files are counted in
@@ -81,7 +86,7 @@ pub fn open(
     let mut parquet = None;
     if format == FileFormat::Parquet {
         let location = file_systems.locate(&options.path)?;
-        let table = FilesystemTable::new(scan.table.clone(), options, location, table_schema)?;
+        let table = FilesystemTable::new(scan.table.clone(), options, location, Arc::clone(&table_schema))?;
         let columns = projection.iter().map(|position| in_files[*position]).collect();
         parquet = Some(ParquetFiles::new(table, columns, context));
     }
@@ -101,6 +106,8 @@ pub fn open(
         dead_letters,
         skipped,
         parquet,
+        filter: scan.filter.clone(),
+        table_schema,
     });
     let splits = splits.iter().map(FileSplit::decode).collect::<Result<Vec<_>>>()?;
     let rows = stream::iter(splits).flat_map(move |split| scan_parts.read(split));
@@ -196,10 +203,19 @@ impl Scan {
             .map_err(|error| Error::from_store("read", &split.url, error.into()))?;
         let (url, file_bytes, range) = (split.url, split.file_bytes, split.start..split.end);
         let file = TextRange { store, location, url, range, file_bytes };
-        self.decoder.decode(match split.version {
+        let file = match split.version {
             Some(version) => file.pinned(version, self.decoder.format),
             None => file,
-        })
+        };
+        let Some(filter) = self.filter.clone() else { return self.decoder.decode(file) };
+        let mut pushdown = Pushdown { filter, ..Pushdown::default() };
+        for (name, value) in self.constant_columns.iter().zip(&split.constants) {
+            let field = self.table_schema.field_with_name(name).map_err(|error| Error::Rows(error.into()))?;
+            let value = partition::typed(&file.url, name, value.as_deref(), field.data_type())?;
+            pushdown.constants.insert(name.clone(), value);
+        }
+        let rows = Arc::clone(&self.decoder.orc).read_filtered(file.clone().into(), file.range, pushdown);
+        Ok(rows.map_ok(|rows| Decoded::Rows(rows.batch)).boxed())
     }
 
     /// Looks up the file's current version. A Parquet file is one split here, so it is read whole in that version.

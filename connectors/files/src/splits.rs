@@ -111,6 +111,15 @@ impl Splitter<'_> {
         Ok(locality::group(splits, count))
     }
 
+    /// Returns the `columns` on which the scan applies conditions, if it takes any. A stream takes none,
+    /// because its saved positions count all rows.
+    pub fn filterable(&self, columns: &SchemaRef) -> Option<Vec<String>> {
+        let is_batch = self.session.config().get_extension::<BatchJob>().is_some();
+        let flat = columns.fields().iter().filter(|field| !field.data_type().is_nested());
+        (is_batch && self.format == FileFormat::Orc && self.limit.is_none())
+            .then(|| flat.map(|field| field.name().clone()).collect())
+    }
+
     /// Returns the maximum split size if each partition is to read `share` bytes, or `None` to keep files
     /// whole.
     fn split_bytes(&self, share: u64) -> Option<u64> {

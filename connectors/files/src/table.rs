@@ -247,7 +247,9 @@ impl FilesystemTable {
         };
         let splitter = Splitter { session, file_system, format, options, keeps_whole, limit };
         let splits = splitter.assign(&sizes, encode).await?;
-        let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), limit);
+        let mut scan = ConnectorScan::new(self.in_session(session), projection.cloned(), limit);
+        // What is skipped as malformed must not depend on a query's conditions.
+        scan.filterable = splitter.filterable(&schema).filter(|_| !self.options.skips_malformed);
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics)))
     }
 

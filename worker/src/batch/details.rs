@@ -65,7 +65,7 @@ pub fn line(node: &Plan) -> String {
 /// If a scan consists of `node` and a source below it, returns that source. The two count as one operator.
 pub fn source_below(node: &Plan) -> Option<&Plan> {
     let is_scan = node.is::<RuntimeFilteredScanExec>() || node.name() == "Scan";
-    node.children().pop().filter(|source| is_scan && source.is::<DataSourceExec>())
+    node.children().pop().filter(|source| is_scan && splits::Scan::of(source).is_some())
 }
 
 /// Names a node that DataFusion runs. Where we have an operator for the same work, the names differ.
@@ -101,7 +101,9 @@ fn details_of(node: &Plan) -> Vec<String> {
             splits::Scan::Connector(source) => {
                 let path = &source.scan.table.path;
                 let shorten = |text: String| text.replacen(&format!("table={path}"), &path.table, 1);
-                return Vec::from_iter(displayed(node).map(shorten));
+                let conditions = source.scan.filter.iter().flat_map(|filter| &filter.conditions);
+                let terms = conditions.flat_map(|condition| split_conjunction(&condition.expression));
+                vec![displayed(node).map(shorten), list("filter", terms.map(expression_text))]
             }
         }
     } else if let Some(exchange) = node.downcast_ref::<ExchangeSourceExec>() {

@@ -13,6 +13,7 @@ mod spill_file;
 mod partitioner;
 mod project;
 mod filter;
+mod scan_source;
 mod scan;
 mod shared;
 mod sort;

@@ -1,4 +1,7 @@
-//! Moves the conditions of filters and joins into Parquet scans, which then decode only the rows that pass.
+//! Moves the conditions of filters and joins into Parquet and ORC scans, which then decode only the rows that
+//! pass.
+
+use std::sync::Arc;
 
 use datafusion::{
     common::tree_node::Transformed,
@@ -12,30 +15,40 @@ use datafusion::{
         split_conjunction,
         utils::collect_columns,
     },
-    physical_plan::{ExecutionPlan as _, execution_plan::replace_children_if_necessary, filter::FilterExec},
+    physical_plan::{
+        ExecutionPlan as _, execution_plan::replace_children_if_necessary, filter::FilterExec,
+        repartition::RepartitionExec,
+    },
 };
-use thalweg_files::filtered_scan::{Condition, FilteredScan};
-use thalweg_plan::{exec::RuntimeFilteredScanExec, tree::Tree as _};
+use thalweg_plan::{
+    exec::{Condition, ConnectorSourceExec},
+    tree::Tree as _,
+};
 
 use super::{
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
     run::{Batches, Run},
+    scan_source::ScanSource,
 };
 use crate::expressions;
 
-/// Stands above a [`FilteredScan`], with the properties of the nodes that this replaces.
-pub struct Scan(pub FilteredScan);
+/// Stands above a [`ScanSource`], with the properties of the nodes that this replaces.
+pub struct Scan(pub ScanSource);
 
 impl Scan {
-    /// Replaces a Parquet scan, or one with the filter above it.
+    /// Replaces a scan, or one with the filter above it.
     pub fn lower(node: Plan) -> Result<Transformed<Plan>> {
         let Some(filter) = node.downcast_ref::<FilterExec>() else {
-            return Ok(parquet(&node)?
+            return Ok(ScanSource::of(&node)?
                 .map(|scan| plan(scan, &node))
                 .map_or(Transformed::no(node), Transformed::yes));
         };
+        // An exchange spreads the rows of a scan that has fewer splits than the plan has partitions.
+        let exchange = filter.input().downcast_ref::<RepartitionExec>();
+        let spread = exchange.map(RepartitionExec::input).filter(|input| input.is::<ConnectorSourceExec>());
+        let source = spread.unwrap_or(filter.input());
         // With a limit, the filter must see rows as soon as they are read.
-        let scan = parquet(filter.input())?.filter(|_| filter.fetch().is_none());
+        let scan = ScanSource::of(source)?.filter(|_| filter.fetch().is_none());
         let Some(mut scan) = scan else { return Ok(Transformed::no(node)) };
         let can_move = |condition: &PhysicalExprRef| {
             cannot_fail(condition)
@@ -47,12 +60,15 @@ impl Scan {
             let expression = expressions::lower(expression, &filter.input().schema())?;
             scan.filter(Condition { expression, is_optional: false })?;
         }
-        if !others.is_empty() {
-            let input = plan(scan, filter.input());
+        if !others.is_empty() || spread.is_some() {
+            let mut input = plan(scan, source);
+            if spread.is_some() {
+                input = replace_children_if_necessary(Arc::clone(filter.input()), vec![input])?;
+            }
             return replace_children_if_necessary(node, vec![input]).map(Transformed::yes);
         }
         if let Some(columns) = filter.projection() {
-            scan.project(columns);
+            scan.project(columns)?;
         }
         Ok(Transformed::yes(plan(scan, &node)))
     }
@@ -63,9 +79,9 @@ impl Scan {
             .filter(|scan| columns.iter().all(|column| scan.0.takes_conditions_on(*column)))
     }
 
-    /// Returns whether a column is one value for each file.
+    /// Returns whether a column is one value for each Parquet file.
     pub fn is_partition_column(&self, column: usize) -> bool {
-        self.0.is_partition_column(column)
+        matches!(&self.0, ScanSource::Parquet(scan) if scan.is_partition_column(column))
     }
 
     /// Returns `node`, which is this scan, with one more condition.
@@ -87,14 +103,7 @@ impl BatchOperator for Scan {
     }
 }
 
-fn parquet(node: &Plan) -> Result<Option<FilteredScan>> {
-    let mut scan =
-        FilteredScan::of(if node.is::<RuntimeFilteredScanExec>() { node.children()[0] } else { node });
-    scan.iter_mut().try_for_each(|scan| scan.rewrite_columns(expressions::lower))?;
-    Ok(scan)
-}
-
-fn plan(scan: FilteredScan, like: &Plan) -> Plan {
+fn plan(scan: ScanSource, like: &Plan) -> Plan {
     let input = scan.plan();
     OperatorExec::plan(Scan(scan), vec![input], like)
 }

@@ -37,9 +37,11 @@ pub trait RowFilter: Send + Sync {
 
 impl Deletes {
     /// Returns the mask of the rows at `positions` that are neither deleted nor before the position `from`.
+    /// If only some are `selected`, the mask and the columns have only those.
     pub(super) fn keep(
         &self,
         positions: Range<u64>,
+        selected: Option<&[u32]>,
         from: u64,
         column: impl Fn(usize) -> Result<ArrayRef>,
     ) -> Result<BooleanBuffer> {
@@ -53,7 +55,11 @@ impl Deletes {
         for position in deleted.take_while(|position| *position < positions.end) {
             kept.set_bit((position - positions.start) as usize, false);
         }
-        self.filters.iter().try_fold(kept.finish(), |kept, filter| {
+        let kept = match selected {
+            Some(rows) => BooleanBuffer::collect_bool(rows.len(), |index| kept.get_bit(rows[index] as usize)),
+            None => kept.finish(),
+        };
+        self.filters.iter().try_fold(kept, |kept, filter| {
             let columns = filter.columns().iter().map(|index| column(*index)).collect::<Result<Vec<_>>>()?;
             Ok(&kept & &filter.keep(&columns)?)
         })

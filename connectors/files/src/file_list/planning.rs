@@ -18,7 +18,7 @@ use thalweg_connector_core::{
     storage::{FileSystem, Location, registry::FileSystems},
 };
 use thalweg_formats::{
-    FileFormat,
+    FileFormat, malformed,
     options::SESSION_ZONE,
     parquet::{self, time::ReadTime},
 };
@@ -251,6 +251,18 @@ impl GroupPlanner<'_> {
             .await?;
         let filters = self.scan.filters.iter().filter_map(|filter| self.encode(filter, &layout)).collect();
         let mut scan = ConnectorScan::new(self.scan.table.clone(), Some(self.projection.clone()), limit);
+        let is_tolerant = malformed::is_tolerated(layout.format, splitter.options);
+        scan.filterable = splitter.filterable(&self.output).filter(|_| !is_tolerant);
+        for index in &self.projection {
+            let column = &columns.columns[*index];
+            // These values are not the file's. Hive's connector trims a `CHAR` after the scan.
+            if is_position(index)
+                || columns.with_default(*index).is_some()
+                || column.data_type.starts_with("CHAR")
+            {
+                scan.filterable.iter_mut().for_each(|names| names.retain(|name| *name != column.name));
+            }
+        }
         scan.taken =
             serde_json::to_vec(&SharedSettings { columns, layout, filters }).map_err(split::internal)?.into();
         Ok(ConnectorSourceExec::new(scan, Arc::clone(&self.output), splits))

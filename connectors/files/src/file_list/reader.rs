@@ -28,12 +28,14 @@ use thalweg_connector_core::{
     storage::Location,
 };
 use thalweg_formats::{
-    FileFormat, avro, malformed, orc,
+    FileFormat, avro, malformed,
+    orc::{self, PositionedRows, Pushdown},
     parquet::{self, single_file::SingleFile, time::ReadTime},
     schema::{self, StoredField},
     text::{DamagePolicy, TextRange},
     version::FileVersion,
 };
+use thalweg_plan::exec::ScanFilter;
 
 use super::{
     deletes::{Deletes, LoadDeletes},
@@ -42,8 +44,8 @@ use super::{
 };
 use crate::{decoding::SplitDecoder, reader::sliced, skipping::Skipping};
 
-/// Batches of stored columns, each with the position of its first row.
-type PositionedBatches = BoxStream<'static, Result<(u64, RecordBatch)>>;
+/// Batches of stored columns.
+type PositionedBatches = BoxStream<'static, Result<PositionedRows>>;
 
 /// Reads the same columns of any number of files.
 #[derive(Clone)]
@@ -59,6 +61,8 @@ pub struct FileReader {
     pub(super) output: SchemaRef,
     /// Skips row groups of Parquet files. It refers to projected columns.
     pub(super) predicate: Option<PhysicalExprRef>,
+    /// Set only if all files are ORC.
+    pub(super) filter: Option<ScanFilter>,
     /// Counts the malformed records that were skipped.
     pub(super) skipped: Count,
 }
@@ -106,6 +110,7 @@ impl FileReader {
             limit: None,
             deletes,
             predicate: None,
+            filter: None,
             skipped: Count::new(),
         })
     }
@@ -162,15 +167,15 @@ impl FileReader {
         self.fill_in_defaults(&mut split).await?;
         let mut batches = match split.file.layout.format {
             FileFormat::Parquet => self.read_parquet(&split, from)?,
-            _ => self.read_other(&split).await?,
+            _ => self.read_other(&split, &deletes).await?,
         };
         if let Some(limit) = self.limit.clone() {
             batches = divided(batches, limit, from);
         }
-        let rows = batches.try_filter_map(move |(first, batch)| {
-            let positions = first..first + batch.num_rows() as u64;
-            let column = |index| self.column(&split, index, &batch, &positions);
-            ready(deletes.keep(positions.clone(), from, column).and_then(|kept| {
+        let rows = batches.try_filter_map(move |read| {
+            let PositionedRows { batch, window: positions, selected } = &read;
+            let column = |index| self.column(&split, index, &read);
+            ready(deletes.keep(positions.clone(), selected.as_deref(), from, column).and_then(|kept| {
                 let columns = self.projection.iter().map(|index| column(*index)).collect::<Result<_>>()?;
                 let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
                 let rows = RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)
@@ -254,10 +259,12 @@ impl FileReader {
         let predicate = self.predicate.clone().map(with_constants).transpose()?;
         let (root, file, batch_rows) = (split.root.clone(), split.partitioned.clone(), self.batch_rows);
         Ok(SingleFile { root, file, columns, predicate, from, batch_rows }
-            .read(Arc::clone(&self.env.runtime)))
+            .read(Arc::clone(&self.env.runtime))
+            .map_ok(|(first, batch)| PositionedRows::consecutive(first, batch))
+            .boxed())
     }
 
-    async fn read_other(&self, split: &OpenSplit) -> Result<PositionedBatches> {
+    async fn read_other(&self, split: &OpenSplit, deletes: &Deletes) -> Result<PositionedBatches> {
         let (layout, url, batch_rows) = (&split.file.layout, &split.file.url, self.batch_rows);
         let mut table = project(&self.schema, &split.stored)?;
         let is_named = matches!(layout.format, FileFormat::Orc | FileFormat::Avro);
@@ -273,6 +280,17 @@ impl FileReader {
         let decoder =
             SplitDecoder::new(layout.format, options, table, split.wanted.clone(), batch_rows, policy)?;
         decoder.orc.expect_missing_columns();
+        if let Some(mut filter) = self.filter.clone() {
+            // Deletes may compare fields that the query does not read.
+            filter.read_fields.retain(|_, _| deletes.filters.is_empty());
+            let names = Some(project(&self.schema, &split.stored)?);
+            let pushdown = Pushdown { filter, constants: split.constants.clone(), names };
+            return Ok(decoder.orc.read_filtered(
+                split.range.clone().into(),
+                split.range.range.clone(),
+                pushdown,
+            ));
+        }
         let decoded = decoder.decode(split.range.clone())?;
         let batches = match tolerates {
             true => Skipping::new(url.clone(), decoded, None, self.skipped.clone()).into_rows(),
@@ -283,19 +301,14 @@ impl FileReader {
         let mut next = 0;
         let positioned = batches.map_ok(move |batch: RecordBatch| {
             next += batch.num_rows() as u64;
-            (next - batch.num_rows() as u64, batch)
+            PositionedRows::consecutive(next - batch.num_rows() as u64, batch)
         });
         Ok(positioned.boxed())
     }
 
     /// Returns the scan's column `index` for a batch of stored columns.
-    fn column(
-        &self,
-        split: &OpenSplit,
-        index: usize,
-        batch: &RecordBatch,
-        positions: &Range<u64>,
-    ) -> Result<ArrayRef> {
+    fn column(&self, split: &OpenSplit, index: usize, rows: &PositionedRows) -> Result<ArrayRef> {
+        let PositionedRows { batch, window, selected } = rows;
         let field = self.schema.field(index);
         if let Some(read) = split.wanted.iter().position(|position| split.stored[*position] == index) {
             let column = schema::cast_by_position(batch.column(read), field.data_type());
@@ -303,7 +316,12 @@ impl FileReader {
         }
         Ok(match split.constants.get(field.name()) {
             Some(value) => value.to_array_of_size(batch.num_rows())?,
-            None => Arc::new(Int64Array::from_iter_values(positions.start as i64..positions.end as i64)),
+            None => Arc::new(match selected {
+                Some(rows) => {
+                    Int64Array::from_iter_values(rows.iter().map(|row| window.start as i64 + i64::from(*row)))
+                }
+                None => Int64Array::from_iter_values(window.start as i64..window.end as i64),
+            }),
         })
     }
 }

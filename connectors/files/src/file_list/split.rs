@@ -72,6 +72,7 @@ pub fn open_scan(
     let filters = filters.iter().filter_map(|filter| codec::decode_expr(filter, &all, context).ok());
     let batch_rows = context.session_config().batch_size();
     let mut reader = FileReader::new(env, columns, scan.projection.clone(), batch_rows, deletes)?;
+    reader.filter = scan.filter.clone();
     reader.predicate = conjunction_opt(filters);
     (reader.output, reader.skipped) = (Arc::clone(&schema), skipped);
     let layout = Arc::new(layout);

@@ -24,7 +24,8 @@ use thalweg_connector_core::{
 use thalweg_formats::{FileFormat, encode::encoder, json::JsonDecoder, schema, text::DecodeRecords as _};
 use thalweg_graph::source::Split;
 use thalweg_plan::{
-    exec::{ConnectorReader, ConnectorScan, OpenSource},
+    exec::{Condition, ConnectorReader, ConnectorScan, ConnectorSourceExec, OpenSource},
+    locality::BatchJob,
     sql_type::{self, SqlType},
 };
 
@@ -254,4 +255,43 @@ async fn a_row_may_have_none_of_its_old_fields() {
             assert_eq!(scan(&columns, &[0], &[], &files).await.1, ["", "{y: }"], "{}", format.name());
         }
     }
+}
+
+#[tokio::test]
+async fn positions_and_deletes_hold_when_an_orc_scan_drops_rows() {
+    let t = fixture(&[], &[], &[]);
+    let row = |n| format!(r#"{{"x": "{}", "y": {n}}}"#, if n == 8 { "gone" } else { "s" });
+    let batch = json("x STRING, y INT", &(0..10).map(row).collect::<Vec<_>>().join(" "));
+    let options = BTreeMap::from([("orc.row.index.stride".to_owned(), "3".to_owned())]);
+    let mut encoder = encoder(FileFormat::Orc, TableOptions(&options), &batch.schema()).unwrap();
+    encoder.write(&batch).unwrap();
+    let content = [encoder.take(), encoder.finish().unwrap()].concat();
+    t.file("f", &content);
+    let url = format!("{}/f", t.location().url());
+    let mut file = DataFile::new(url, content.len() as u64, &layout(FileFormat::Orc, &[]));
+    file.deletes = Some("0 6".to_owned());
+    let mut columns = columns("s STRING, n INT, pos BIGINT", ColumnMapping::ByPosition);
+    columns.position = Some("pos".to_owned());
+
+    let env = Environment::new(ConnectorsConfig::default()).unwrap();
+    let reader = Arc::new(ConnectorReader(Arc::new(Source(env.clone()))));
+    let context = SessionContext::new_with_config(
+        SessionConfig::new().with_extension(reader).with_extension(Arc::new(BatchJob)),
+    );
+    let projection = vec![1, 2];
+    let scan = FileScan {
+        file_systems: &env.file_systems,
+        table: &t.table,
+        columns,
+        projection: Some(&projection),
+        filters: &[],
+        limit: None,
+    };
+    let plan = scan.plan(&context.state(), vec![file]).await.unwrap();
+    let mut source = plan.downcast_ref::<ConnectorSourceExec>().unwrap().clone();
+    assert_eq!(source.scan.filterable, Some(vec!["n".to_owned()]));
+    let expression =
+        context.create_physical_expr(col("n").gt(lit(4)), &plan.schema().try_into().unwrap()).unwrap();
+    source.scan.filter.get_or_insert_default().conditions.push(Condition { expression, is_optional: false });
+    assert_eq!(rows(collect(Arc::new(source), context.task_ctx()).await).unwrap(), ["5|5", "7|7", "9|9"]);
 }

@@ -1,6 +1,6 @@
 //! The scan node for sources that do not use DataFusion's file scan, such as generators and ORC files.
 
-use std::{fmt, sync::Arc};
+use std::{borrow::Cow, fmt, sync::Arc};
 
 use bytes::Bytes;
 use datafusion::{
@@ -23,6 +23,8 @@ use futures::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
 use thalweg_graph::{source::Split, table::TableDescriptor};
 
+use super::scan_filter::ScanFilter;
+
 /// The table to scan and everything that was pushed down into the scan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectorScan {
@@ -36,12 +38,26 @@ pub struct ConnectorScan {
     pub read_fields: Vec<Option<Vec<String>>>,
     /// The pushed-down filters, in a connector-specific encoding.
     pub taken: Bytes,
+    /// Set if the connector applies a `filter`: the columns that its conditions may read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filterable: Option<Vec<String>>,
+    /// Set by the task that runs the scan.
+    #[serde(skip)]
+    pub filter: Option<ScanFilter>,
 }
 
 impl ConnectorScan {
     /// Creates a scan that reads all nested fields and has no filters.
     pub fn new(table: TableDescriptor, projection: Option<Vec<usize>>, limit: Option<usize>) -> Self {
-        Self { table, projection, limit, read_fields: Vec::new(), taken: Bytes::new() }
+        Self {
+            table,
+            projection,
+            limit,
+            read_fields: Vec::new(),
+            taken: Bytes::new(),
+            filterable: None,
+            filter: None,
+        }
     }
 }
 
@@ -188,7 +204,11 @@ impl ExecutionPlan for ConnectorSourceExec {
             return internal_err!("table {} has no partition {partition}", self.scan.table.path);
         };
         let skipped = MetricBuilder::new(&self.metrics).counter(SKIPPED_ROWS, partition);
-        let rows = reader.0.open(&self.scan, splits, self.schema(), context, skipped)?;
+        let mut scan = Cow::Borrowed(&self.scan);
+        if scan.filter.is_some() {
+            scan.to_mut().filter.iter_mut().for_each(|filter| filter.count_in(&self.metrics, partition));
+        }
+        let rows = reader.0.open(&scan, splits, self.schema(), context, skipped)?;
         // Otherwise a source that is always ready would never yield, and could not be cancelled.
         let rows = make_cooperative(rows);
         let counted = BaselineMetrics::new(&self.metrics, partition);

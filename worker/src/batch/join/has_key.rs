@@ -14,10 +14,16 @@ use datafusion::{
     common::ScalarValue,
     error::Result,
     logical_expr::ColumnarValue,
-    physical_expr::{PhysicalExpr, PhysicalExprRef},
+    physical_expr::{
+        PhysicalExpr, PhysicalExprRef, conjunction,
+        projection::{ProjectionExpr, ProjectionExprs},
+    },
 };
 
-use super::key_sets::{KeyPart, KeySets};
+use super::{
+    key_set::KeySet,
+    key_sets::{KeyPart, KeySets},
+};
 use crate::batch::keys;
 
 /// Looks a key, or one column of it, up in [`KeySets`].
@@ -31,6 +37,14 @@ pub struct HasKey {
     pub all_or_none: Option<Arc<OnceLock<bool>>>,
 }
 
+impl HasKey {
+    fn set(&self) -> Option<Arc<KeySet>> {
+        let set = self.sets.keys(self.part);
+        let checks = self.all_or_none.as_ref().is_none_or(|all| *all.get_or_init(|| set.is_some()));
+        set.filter(|_| checks)
+    }
+}
+
 impl PhysicalExpr for HasKey {
     fn data_type(&self, _: &Schema) -> Result<DataType> {
         Ok(DataType::Boolean)
@@ -41,11 +55,23 @@ impl PhysicalExpr for HasKey {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        let set = self.sets.keys(self.part);
-        let checks = self.all_or_none.as_ref().is_none_or(|all| *all.get_or_init(|| set.is_some()));
-        let Some(set) = set.filter(|_| checks) else { return Ok(ScalarValue::Boolean(Some(true)).into()) };
+        let Some(set) = self.set() else { return Ok(ScalarValue::Boolean(Some(true)).into()) };
         let passes = set.may_contain(&keys::evaluate(&self.keys, batch)?)?;
         Ok(ColumnarValue::Array(Arc::new(BooleanArray::new(passes, None))))
+    }
+
+    /// Returns a weaker condition, which an ORC scan compares with statistics and Bloom filters.
+    fn snapshot(&self) -> Result<Option<PhysicalExprRef>> {
+        let first = if let KeyPart::Column(position) = self.part { position } else { 0 };
+        let mut conditions = Vec::new();
+        for (position, key) in (first..).zip(&self.keys) {
+            let Some(bounds) = self.sets.bounds(position).filter(|_| self.set().is_some()) else {
+                return Ok(None);
+            };
+            let key = ProjectionExprs::new([ProjectionExpr::new(Arc::clone(key), "key")]);
+            conditions.push(key.unproject_expr(&bounds)?);
+        }
+        Ok(Some(conjunction(conditions)))
     }
 
     fn children(&self) -> Vec<&PhysicalExprRef> {

@@ -29,6 +29,7 @@ use crate::batch::{
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
     run::{Batches, Run},
     scan::Scan,
+    scan_source::ScanSource,
 };
 
 /// After a batch that mostly passes, this many are not checked: copying them would cost more than it saves.
@@ -243,7 +244,13 @@ impl Target {
         };
         let condition = Condition { expression: Arc::new(has_key), is_optional: !self.is_below_aggregate };
         match Scan::of(node, &self.columns) {
-            Some(scan) => scan.with(condition, node),
+            Some(scan) => {
+                // A Parquet scan gets them through the plan's runtime filter.
+                if matches!(scan.0, ScanSource::Connector(_)) {
+                    sets.request_bounds();
+                }
+                scan.with(condition, node)
+            }
             None => Ok(OperatorExec::plan(KeyFilter(condition), vec![Arc::clone(node)], node)),
         }
     }

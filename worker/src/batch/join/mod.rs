@@ -4,6 +4,7 @@
 //! alternatives in the join's filter too.
 
 mod key_set;
+mod key_bounds;
 mod key_sets;
 mod index;
 mod spec;

@@ -5,33 +5,20 @@
 
 use std::{sync::Arc, time::Duration};
 
-use arrow::{
-    array::{Array, ArrayRef},
-    compute::concat,
-    datatypes::{DataType, SchemaRef},
-};
+use arrow::{array::ArrayRef, datatypes::SchemaRef};
 use datafusion::{
     error::Result,
-    functions_aggregate::min_max::{MaxAccumulator, MinAccumulator},
-    logical_expr::{Accumulator, Operator},
-    physical_expr::{
-        PhysicalExprRef, conjunction,
-        expressions::{BinaryExpr, DynamicFilterPhysicalExpr, InListExpr, lit},
-    },
+    physical_expr::{PhysicalExprRef, conjunction, expressions::DynamicFilterPhysicalExpr},
 };
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{key_filter::FilterTargets, key_sets::KeySets, spec::Join, table::Table};
+use super::{key_bounds, key_filter::FilterTargets, key_sets::KeySets, spec::Join, table::Table};
 use crate::batch::run::Run;
 
 /// How long a partition waits for the keys of the others. They finish at about the same time, and probing
 /// without the filter is only slower.
 const WAIT: Duration = Duration::from_secs(1);
-
-/// A scan that looks keys up itself needs their list only for bounds and bloom filters, by which more keys than
-/// this skip nothing. DataFusion walks the list several times for each file.
-const LOOKED_UP_KEYS_LISTED_MAX: usize = 64;
 
 /// The filter of one join. It is published once all of the join's tables are built.
 pub struct RuntimeFilter {
@@ -95,47 +82,17 @@ impl RuntimeFilter {
         let mut conditions: Vec<PhysicalExprRef> = Vec::new();
         for (index, key) in self.join.probe_keys.iter().enumerate() {
             let columns: Vec<&ArrayRef> = tables.iter().map(|keys| &keys[index]).collect();
-            let rows: usize = columns.iter().map(|column| column.len()).sum();
-            let nulls: usize = columns.iter().map(|column| column.logical_null_count()).sum();
-            let data_type = columns[0].data_type();
-            if !has_bounds(data_type) || rows == nulls || (nulls > 0 && self.join.nulls_match) {
-                continue;
-            }
-            let bound = |mut bound: Box<dyn Accumulator>| {
-                columns.iter().try_for_each(|column| bound.update_batch(std::slice::from_ref(column)))?;
-                bound.evaluate()
-            };
-            let min = bound(Box::new(MinAccumulator::try_new(data_type)?))?;
-            let max = bound(Box::new(MaxAccumulator::try_new(data_type)?))?;
-            let fills_range = data_type.is_integer()
-                && max.distance_u64(&min).is_some_and(|distance| distance < rows as u64);
-            for (operator, bound) in [(Operator::GtEq, min), (Operator::LtEq, max)] {
-                conditions.push(Arc::new(BinaryExpr::new(Arc::clone(key), operator, lit(bound))));
-            }
-            let is_listed = match self.is_looked_up[index] {
-                true => rows <= LOOKED_UP_KEYS_LISTED_MAX && !fills_range,
-                false => rows <= listed_max,
-            };
-            if is_listed {
-                let list =
-                    concat(&columns.iter().map(|column| column.as_ref()).collect::<Vec<&dyn Array>>())?;
-                conditions.push(Arc::new(InListExpr::try_new_from_array(
-                    Arc::clone(key),
-                    list,
-                    false,
-                    &self.probe_schema,
-                )?));
-            }
+            let listed_max = (!self.is_looked_up[index]).then_some(listed_max);
+            conditions.extend(key_bounds::conditions(
+                key,
+                &self.probe_schema,
+                &columns,
+                self.join.nulls_match,
+                listed_max,
+            )?);
         }
         Ok(conjunction(conditions))
     }
-}
-
-/// Floats are left out, because file statistics ignore NaN.
-fn has_bounds(data_type: &DataType) -> bool {
-    use DataType::{Date32, Decimal128, LargeUtf8, Timestamp, Utf8, Utf8View};
-    data_type.is_integer()
-        || matches!(data_type, Date32 | Timestamp(..) | Decimal128(..) | Utf8 | LargeUtf8 | Utf8View)
 }
 
 /// One table's part in a [`RuntimeFilter`]. Drop it when the table is no longer probed.

@@ -14,6 +14,7 @@ use crate::{
         node::{BatchOperator, OperatorExec, Plan, open},
         run::{Batches, Run},
         scan::Scan,
+        scan_source::ScanSource,
     },
     own_bytes::compacted,
 };
@@ -34,7 +35,7 @@ impl LimitedScan {
         let mut scan = scan.clone();
         scan.filter(Condition { expression: cutoff, is_optional: true })?;
         // A sort of input that is partly in order stops early.
-        if sort.input().output_ordering().is_none() {
+        if let (ScanSource::Parquet(scan), None) = (&mut scan, sort.input().output_ordering()) {
             scan.start_with_top_rows(keys[0], sort.expr().first().options);
         }
         Ok(Some(OperatorExec::plan(Self, vec![scan.plan()], sort.input())))
