@@ -206,7 +206,7 @@ impl Attempt {
         let of = |matches: &PartialMatches| 8 * (matches.list.capacity() + matches.registers.capacity());
         let others =
             size_of::<Run>() * self.runs.capacity() + 17 * self.index.capacity() + 8 * self.tried.capacity();
-        size_of::<Self>() + of(&self.current) + of(&self.next) + others
+        of(&self.current) + of(&self.next) + others
     }
 
     /// Returns the last run of a partial match that has taken `row`.

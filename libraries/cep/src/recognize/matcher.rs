@@ -9,7 +9,8 @@ use super::{
     expression::Expression,
     flink,
     output::{Found, Guard, Output},
-    partition::Partition,
+    partition::{Partition, Progress},
+    prefilter::{Prefilter, Step},
     registers::Layout,
     rows::{Input, RowOffset, Rows},
     value::Kind,
@@ -20,6 +21,10 @@ use crate::automaton::{Automaton, StateId};
 const REPEATED_ROWS_MAX: usize = 6;
 /// The guard is called after each longer attempt, because one row can decide any number of them.
 const GUARDED_ROWS_MIN: usize = 256;
+/// The prefilter starts after a failed attempt with this many rows. The tests have short partitions.
+const PREFILTERED_ROWS_MIN: usize = if cfg!(test) { 2 } else { 16 };
+/// This many attempts cost far more than a prefilter that gives up.
+const PREFILTER_BACKOFF: usize = 4096;
 
 /// A clause with its conditions and types.
 pub struct Query<'a> {
@@ -50,8 +55,8 @@ pub struct Matcher {
     shows_unmatched: bool,
     counts_matches: bool,
     has_start: bool,
-    /// The attempt of partitions that keep none.
-    spare: Option<Box<Attempt>>,
+    /// For the partitions that keep no progress.
+    spare: Option<Box<Progress>>,
     matched: Vec<(RowOffset, StateId)>,
 }
 
@@ -149,7 +154,7 @@ impl Matcher {
     }
 
     fn run(&mut self, partition: &mut Partition, key: &[u8], future: Future) -> Result<Option<i64>> {
-        let mut attempt = partition.attempt.take().or_else(|| self.spare.take()).unwrap_or_default();
+        let mut progress = partition.progress.take().or_else(|| self.spare.take()).unwrap_or_default();
         let mut deadline = None;
         partition.needs_end = false;
         let mut now = match future {
@@ -157,6 +162,15 @@ impl Matcher {
             Future::After(_) => i64::MIN,
         };
         while (partition.start as usize) < partition.rows.len() {
+            if progress.prefilter.is_some() {
+                if self.skip_starts(&mut progress, partition, future) {
+                    deadline = self.deadline(partition).filter(|_| !partition.needs_end);
+                    break;
+                }
+                progress.prefilter = None;
+                continue;
+            }
+            let attempt = &mut progress.attempt;
             if !attempt.is_running {
                 self.drop_rows(partition);
                 attempt.start(
@@ -165,7 +179,7 @@ impl Matcher {
                     partition.start == 0 && !partition.has_dropped_rows,
                 );
             }
-            self.feed(&mut attempt, partition, future, &mut now)?;
+            self.feed(attempt, partition, future, &mut now)?;
             if !attempt.is_decided() {
                 let waits_for_end =
                     attempt.cursor < partition.rows.len() || attempt.waits_for_end(&self.search);
@@ -178,16 +192,63 @@ impl Matcher {
             if attempt.rows > GUARDED_ROWS_MIN {
                 self.output.check()?;
             }
-            self.conclude(&mut attempt, partition, key, now)?;
+            self.conclude(attempt, partition, key, now)?;
+            // An unmatched row is shown with the time at which its own attempt fails.
+            if attempt.rows >= PREFILTERED_ROWS_MIN && attempt.best.is_none() && !self.shows_unmatched {
+                progress.backoff = progress.backoff.saturating_sub(1);
+                progress.prefilter =
+                    (progress.backoff == 0).then(|| Prefilter::new(partition.start as usize));
+            }
         }
-        if attempt.is_running && attempt.rows > REPEATED_ROWS_MAX {
-            partition.attempt = Some(attempt);
+        let Progress { attempt, prefilter, .. } = &mut *progress;
+        if prefilter.is_some() || attempt.is_running && attempt.rows > REPEATED_ROWS_MAX {
+            partition.progress = Some(progress);
         } else {
             attempt.reset();
-            self.spare = Some(attempt);
+            self.spare = Some(progress);
             self.drop_rows(partition);
         }
         Ok(deadline)
+    }
+
+    /// Moves the start past the rows that the prefilter rules out. Returns whether the prefilter waits for more
+    /// rows. Otherwise attempts must go on from the start.
+    fn skip_starts(&self, progress: &mut Progress, partition: &mut Partition, future: Future) -> bool {
+        let Progress { attempt, prefilter: Some(prefilter), backoff } = progress else { return false };
+        let rows = Rows { bytes: &partition.rows, kinds: &self.kinds };
+        let has_ended = matches!(future, Future::End(_));
+        let mut step = Step::Continue;
+        let mut first_possible = 0;
+        loop {
+            let start = partition.start as usize;
+            let has_row = prefilter.cursor < rows.end();
+            let is_late = |deadline: i64| match future {
+                _ if has_row => rows.time(prefilter.cursor) > deadline,
+                Future::After(time) => time >= deadline,
+                Future::End(_) => false,
+            };
+            if start < first_possible
+                || start < prefilter.cursor && self.deadline(partition).is_some_and(is_late)
+            {
+                partition.start = rows.next(start) as u32;
+                attempt.stop(1);
+            } else if step != Step::Continue || start == rows.end() {
+                *backoff = if step == Step::TooManyPartialMatches { PREFILTER_BACKOFF } else { 0 };
+                return false;
+            } else if has_row && (has_ended || rows.shifted(prefilter.cursor, self.rows_ahead).is_some()) {
+                (step, first_possible) = prefilter.step(&self.search, rows, partition.matches + 1);
+            } else if has_ended {
+                first_possible = rows.end();
+            } else {
+                partition.needs_end = has_row;
+                self.drop_rows(partition);
+                if partition.start as usize != start {
+                    // The registers refer to rows by their offsets.
+                    *prefilter = Prefilter::new(partition.start as usize);
+                }
+                return true;
+            }
+        }
     }
 
     /// Gives the attempt rows until it is decided, or must wait.

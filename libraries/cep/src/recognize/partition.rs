@@ -1,6 +1,6 @@
 //! The state of one partition, and its stored form.
 
-use super::attempt::Attempt;
+use super::{attempt::Attempt, prefilter::Prefilter};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 19;
@@ -19,7 +19,24 @@ pub struct Partition {
     pub(super) has_dropped_rows: bool,
     pub(super) needs_end: bool,
     /// Kept only if it is too long to repeat for each row.
-    pub(super) attempt: Option<Box<Attempt>>,
+    pub(super) progress: Option<Box<Progress>>,
+}
+
+/// How far the search has come. At most one of the attempt and the prefilter is running.
+#[derive(Default)]
+pub(super) struct Progress {
+    pub attempt: Attempt,
+    pub prefilter: Option<Prefilter>,
+    /// The long attempts that must fail before the prefilter is tried again.
+    pub backoff: usize,
+}
+
+impl Progress {
+    fn heap_bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.attempt.heap_bytes()
+            + self.prefilter.as_ref().map_or(0, Prefilter::heap_bytes)
+    }
 }
 
 impl Partition {
@@ -35,7 +52,7 @@ impl Partition {
 
     /// Returns the memory that the partition owns.
     pub fn heap_bytes(&self) -> usize {
-        self.rows.capacity() + self.attempt.as_ref().map_or(0, |attempt| attempt.heap_bytes())
+        self.rows.capacity() + self.progress.as_ref().map_or(0, |progress| progress.heap_bytes())
     }
 
     /// Appends the form that checkpoints store.
@@ -65,7 +82,7 @@ impl Partition {
             matches: u64::from_le_bytes(*matches),
             has_dropped_rows: has_dropped_rows == 1,
             needs_end: needs_end == 1,
-            attempt: None,
+            progress: None,
         })
     }
 }

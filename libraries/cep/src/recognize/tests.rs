@@ -416,3 +416,17 @@ fn partial_matches_that_no_condition_can_tell_apart_count_once() {
     let never = Some(Condition(CURRENT, Term::Constant(0)));
     assert_eq!(fixed_case("((A | B)+)+ C", [None, None, never], 0..1000).actual().unwrap(), []);
 }
+
+/// An attempt from each start would take billions of steps.
+#[test]
+fn a_busy_partition_is_not_searched_again_at_each_deadline() {
+    let row = Navigation { variables: Variables(1), is_first: false, offset: 0, is_final: false, shift: 0 };
+    for bound in [Term::Constant(1), Term::Of(Reference::Column { column: 0, row })] {
+        let conditions = [Some(Condition(CURRENT, Term::Constant(1))), Some(Condition(bound, CURRENT)), None];
+        let mut case = fixed_case("A+ B", conditions, std::iter::repeat_n(0, 150_000).chain([2]));
+        case.rows.iter_mut().zip(0..).for_each(|(row, time)| row.1 = time);
+        case.within = Some(50_000);
+        let batches = case.run(false).unwrap();
+        assert_eq!(batches[0].column(0).as_primitive::<Int64Type>().values(), &[100_001]);
+    }
+}
