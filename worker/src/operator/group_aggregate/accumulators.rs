@@ -11,6 +11,7 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::entries::{Changes, Entries};
+use crate::state::key_table::KeyTable;
 
 /// The input of one aggregate function. Rows with a negative weight are retractions.
 pub struct Rows<'a> {
@@ -118,7 +119,28 @@ pub trait Accumulators: Send {
         None
     }
 
-    /// Applies per-value counts that were loaded from disk or restored, bypassing `update`.
+    /// Returns the column types of a summary: the state of bounded size that is derived from a group's entries,
+    /// and gives its result while they are on disk.
+    fn summary_types(&self) -> Vec<DataType> {
+        Vec::new()
+    }
+
+    /// Returns the summaries of `groups`.
+    fn summaries(&mut self, _groups: &[u32]) -> Result<Vec<ArrayRef>> {
+        Ok(Vec::new())
+    }
+
+    /// Initializes `groups`, which were not in memory, from their summaries.
+    fn set_summaries(&mut self, _groups: &[usize], _summaries: &[ArrayRef]) -> Result<()> {
+        Ok(())
+    }
+
+    /// Loads all entries of those of `groups` whose summaries no longer give a result, after a change.
+    fn refill(&mut self, _groups: &[usize], _keys: &KeyTable) -> Result<()> {
+        Ok(())
+    }
+
+    /// Applies per-value counts that were restored, bypassing `update`.
     fn entries_changed(&mut self, _changes: &Changes) -> Result<()> {
         Ok(())
     }

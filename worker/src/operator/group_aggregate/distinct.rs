@@ -72,6 +72,18 @@ impl Accumulators for Distinct {
         Some(&mut self.entries)
     }
 
+    fn summary_types(&self) -> Vec<DataType> {
+        self.inner.state_types()
+    }
+
+    fn summaries(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.inner.states(groups)
+    }
+
+    fn set_summaries(&mut self, groups: &[usize], summaries: &[ArrayRef]) -> Result<()> {
+        self.inner.set(groups, summaries)
+    }
+
     fn entries_changed(&mut self, changes: &Changes) -> Result<()> {
         self.apply(changes)
     }

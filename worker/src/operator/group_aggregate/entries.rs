@@ -39,6 +39,15 @@ pub struct Entries {
     pub(super) key_columns: usize,
     /// `None` if all entries stay in memory.
     pub(super) spilled: Option<SpilledEntries>,
+    pub(super) lookup: Lookup,
+}
+
+/// How an aggregate reads its entries from disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Lookup {
+    ByValue,
+    /// Can also read all entries of a group, but takes longer to find that a value is new.
+    ByValueOrGroup,
 }
 
 /// Distinct values that appeared in a group or disappeared from it.
@@ -51,7 +60,7 @@ pub struct Changes {
 
 impl Entries {
     /// Creates empty counts for values of `types`, checkpointed as state table `number`.
-    pub fn new(number: u16, keys: &Schema, types: &[DataType]) -> Result<Self> {
+    pub fn new(number: u16, keys: &Schema, types: &[DataType], lookup: Lookup) -> Result<Self> {
         let values = types
             .iter()
             .enumerate()
@@ -70,6 +79,7 @@ impl Entries {
             schema: Arc::new(Schema::new(state)),
             key_columns: keys.fields().len(),
             spilled: None,
+            lookup,
         })
     }
 
@@ -105,8 +115,8 @@ impl Entries {
         self.table.intern(columns, columns[0].len())?;
         self.counts.resize(self.table.count(), 0);
         let numbers = self.table.numbers();
-        let mut rows = Vec::new();
-        let mut signs = Vec::new();
+        let mut rows = Vec::with_capacity(numbers.len());
+        let mut signs = Vec::with_capacity(numbers.len());
         let Some(weights) = weights else {
             // Without retractions, only presence matters, so the count stays at 1.
             for (row, number) in numbers.iter().enumerate() {
@@ -232,7 +242,8 @@ impl Entries {
         groups.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
         let mut table = KeyTable::new(self.table.schema().clone())?;
         let mut counts = Vec::new();
-        for part in self.live().chunks(PART_ROWS) {
+        let live = if groups.is_empty() { Vec::new() } else { self.live() };
+        for part in live.chunks(PART_ROWS) {
             let group_ids = group_numbers(&self.table.take(part)?[0]);
             let kept = part.iter().zip(group_ids).filter(|(_, group)| new_id[*group] != u32::MAX);
             let (part, group_ids): (Vec<u32>, Vec<usize>) =

@@ -10,9 +10,19 @@ use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr}
 use thalweg_plan::functions::user::ExternalFunction;
 
 use super::{
-    accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
-    extreme::MinMax, extreme_text::TextMinMax, float_sum::FloatSum, ordered::RetractableMinMax,
-    replayed::ReplayedAggregate, sum::Sum, user::UserAggregate,
+    accumulators::Accumulators,
+    by_group::ByGroup,
+    count::Count,
+    distinct::Distinct,
+    entries::{Entries, Lookup},
+    extreme::MinMax,
+    extreme_text::TextMinMax,
+    first_last::RetractableFirstLast,
+    float_sum::FloatSum,
+    ordered::RetractableMinMax,
+    replayed::ReplayedAggregate,
+    sum::Sum,
+    user::UserAggregate,
 };
 use crate::operator::window_aggregate::Kernel;
 
@@ -50,8 +60,15 @@ fn create(
         return Ok(Box::new(UserAggregate::new(function)?));
     }
     // State table 0 holds the groups.
-    let entries = || Entries::new(at as u16 + 1, keys, types);
+    let entries = |lookup| Entries::new(at as u16 + 1, keys, types, lookup);
     let name = function.fun().name();
+    if let ("first_value" | "last_value", [data_type]) = (name, types)
+        && updating
+        && function.order_bys().is_empty()
+        && (data_type.is_primitive() || data_type.is_string() || *data_type == DataType::Boolean)
+    {
+        return Ok(Box::new(RetractableFirstLast::new(function, data_type)?));
+    }
     let columnar: Option<Box<dyn Accumulators>> = match (name, types.first()) {
         ("count", _) => Some(Box::new(Count::default())),
         ("sum", Some(DataType::Int64)) => Some(Box::new(Sum::<Int64Type>::new(DataType::Int64))),
@@ -62,16 +79,18 @@ fn create(
         ("sum", Some(DataType::Decimal128(..))) => {
             Some(Box::new(Sum::<Decimal128Type>::new(function.field().data_type().clone())))
         }
-        ("min" | "max", Some(data_type)) if updating => {
-            Some(Box::new(RetractableMinMax::new(entries()?, data_type.clone(), name == "max")?))
-        }
+        ("min" | "max", Some(data_type)) if updating => Some(Box::new(RetractableMinMax::new(
+            entries(Lookup::ByValueOrGroup)?,
+            data_type.clone(),
+            name == "max",
+        )?)),
         ("min" | "max", Some(data_type)) => extreme(data_type, name == "max"),
         _ => None,
     };
     match columnar {
         // `DISTINCT` makes no difference to `MIN` and `MAX`.
         Some(columnar) if function.is_distinct() && name != "min" && name != "max" => {
-            Ok(Box::new(Distinct { entries: entries()?, inner: columnar }))
+            Ok(Box::new(Distinct { entries: entries(Lookup::ByValue)?, inner: columnar }))
         }
         Some(columnar) => Ok(columnar),
         None if updating => Ok(Box::new(ReplayedAggregate::new(Arc::clone(function), types))),

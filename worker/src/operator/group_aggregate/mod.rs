@@ -22,6 +22,7 @@ mod distinct;
 mod ordered;
 mod by_group;
 mod replayed;
+mod first_last;
 mod user;
 mod factory;
 mod disk_state;

@@ -47,7 +47,7 @@ pub struct GroupAggregate {
     pub(super) weights: Vec<i64>,
     pub(super) aggregates: Vec<Box<dyn Accumulators>>,
     /// Whether any aggregate counts individual values in `Entries`.
-    has_entries: bool,
+    pub(super) has_entries: bool,
     /// Groups that the current batch affects.
     touched: IdSet,
     /// Groups with changes that are not in `log` yet.
@@ -212,7 +212,12 @@ impl GroupAggregate {
                 continue;
             }
             let filter = Rows::filter(mask.as_ref());
-            aggregate.update(&Rows { groups: &groups, columns, filter, weights: weights.as_ref() })?;
+            let rows = Rows { groups: &groups, columns, filter, weights: weights.as_ref() };
+            if let Some(entries) = aggregate.entries() {
+                entries.load(&rows, &self.keys)?;
+            }
+            aggregate.update(&rows)?;
+            aggregate.refill(&groups, &self.keys)?;
         }
         self.started = true;
         touched.iter().for_each(|group| _ = self.dirty.mark(*group as usize));
@@ -224,24 +229,24 @@ impl GroupAggregate {
             touched.iter().for_each(|group| self.changed_ms[*group as usize] = now_ms);
         }
 
-        let keys = keys.iter().map(|key| Ok(take(key, &key_rows, None)?)).collect::<Result<_>>()?;
-        self.emit(&touched, keys, PreviousResults { was_live, before }, next)?;
+        self.emit(&touched, &keys, &key_rows, PreviousResults { was_live, before }, next)?;
         self.reserve_or_spill()
     }
 
     /// Returns the distinct `groups` and one row of each, in the order in which their results arise: with a
     /// group's last row, or with its first if there are no aggregates.
-    fn touched_groups(&mut self, groups: &[usize]) -> (Vec<u32>, UInt32Array) {
+    fn touched_groups(&mut self, groups: &[usize]) -> (Vec<u32>, Vec<u32>) {
         let rows = (0..groups.len() as u32).filter(|row| self.touched.mark(groups[*row as usize]));
         if self.aggregates.is_empty() {
-            let first_rows = UInt32Array::from_iter_values(rows);
+            let first_rows = rows.collect();
             return (self.touched.take(), first_rows);
         }
-        let mut last_rows: Vec<u32> = rows.rev().collect();
+        let mut last_rows: Vec<u32> = Vec::with_capacity(groups.len());
+        last_rows.extend(rows.rev());
         let mut touched = self.touched.take();
         last_rows.reverse();
         touched.reverse();
-        (touched, last_rows.into())
+        (touched, last_rows)
     }
 
     /// Restores the state of the groups with `keys` and returns their ids.
@@ -317,11 +322,13 @@ impl GroupAggregate {
         }
     }
 
-    /// Retracts the old result and emits the new result of each group that changed.
+    /// Retracts the old result and emits the new result of each group that changed. `key_rows` has each
+    /// group's row in `keys`.
     fn emit(
         &mut self,
         groups: &[u32],
-        keys: Vec<ArrayRef>,
+        keys: &[ArrayRef],
+        key_rows: &[u32],
         PreviousResults { was_live, before }: PreviousResults,
         next: &mut Next<'_>,
     ) -> Result<()> {
@@ -343,7 +350,7 @@ impl GroupAggregate {
         if indices.is_empty() {
             return Ok(());
         }
-        let key_rows = UInt32Array::from_iter_values(indices.iter().map(|(_, at)| *at as u32));
+        let key_rows = UInt32Array::from_iter_values(indices.iter().map(|(_, at)| key_rows[*at]));
         let keys = keys.iter().map(|key| Ok(take(key, &key_rows, None)?));
         let results = before
             .iter()
@@ -363,7 +370,7 @@ impl GroupAggregate {
         let before = self.results(&[0])?;
         self.started = true;
         self.dirty.mark(0);
-        self.emit(&[0], Vec::new(), PreviousResults { was_live: vec![false], before }, next)
+        self.emit(&[0], &[], &[0], PreviousResults { was_live: vec![false], before }, next)
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -442,8 +449,12 @@ impl Operator for GroupAggregate {
         }
         if self.spilled.as_ref().is_some_and(|spilled| spilled.needs_full_snapshot || is_long) {
             self.flush()?;
-            if let Some(spilled) = &mut self.spilled {
-                spilled.needs_full_snapshot = false;
+            self.spilled.iter_mut().for_each(|spilled| spilled.needs_full_snapshot = false);
+            if self.is_keyless() {
+                self.log.clear();
+                self.append_to_log(&self.live_groups())?;
+                self.log.snapshot(&mut snapshot, self.key_groups, |_| Ok(Vec::new()))?;
+            } else if let Some(spilled) = &self.spilled {
                 let oldest_ms = self.expiry.as_ref().map(StateTtl::oldest_ms);
                 let all = spilled.table.all(GROUPS, self.key_groups, oldest_ms)?;
                 self.log.replace(all, self.live, &mut snapshot);
@@ -520,6 +531,10 @@ impl Operator for GroupAggregate {
 fn differs(before: &[ArrayRef], after: &[ArrayRef], rows: usize) -> Vec<bool> {
     let mut differs = vec![false; rows];
     for (before, after) in before.iter().zip(after) {
+        // A count usually changes in every row, and then the other columns need no comparison.
+        if !differs.contains(&false) {
+            break;
+        }
         match distinct(before, after) {
             Ok(mask) => differs.iter_mut().enumerate().for_each(|(row, differs)| *differs |= mask.value(row)),
             Err(_) => differs.fill(true),

@@ -1,4 +1,4 @@
-//! Aggregates that cannot undo a row, such as `LISTAGG` and `FIRST_VALUE`, over updating input. Each group
+//! Aggregates that cannot undo a row, such as `LISTAGG` and `ARRAY_AGG`, over updating input. Each group
 //! keeps its arguments in order of arrival, and is aggregated again when they change.
 
 use std::sync::Arc;

@@ -36,13 +36,18 @@ impl GroupAggregate {
         self.expiry = (!self.is_keyless()).then_some(expiry);
     }
 
-    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are no keys,
-    /// if an aggregate counts individual values that have a TTL, or if a type cannot be stored.
+    /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are neither keys
+    /// nor entries, if entries have a TTL, or if they or a type cannot be stored.
+    ///
+    /// Without keys, the one group stays in memory and only its entries are spilled.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let is_timed = self.expiry.is_some();
         let keys = &self.keys;
         let can_spill = entries_of(&mut self.aggregates).all(|entries| !is_timed && entries.can_spill(keys));
-        if self.is_keyless() || !can_spill || !LsmTable::supports(self.state_schema.fields()) {
+        if self.is_keyless() && !self.has_entries
+            || !can_spill
+            || !LsmTable::supports(self.state_schema.fields())
+        {
             return Ok(false);
         }
         if !self.overflow.defers(disk) {
@@ -57,14 +62,20 @@ impl GroupAggregate {
         let mut spilled =
             SpilledGroups::create(EvictionPolicy::new(disk), schema, keys, self.expiry.is_some())?;
         spilled.needs_full_snapshot = !self.log.release();
-        for entries in entries_of(&mut self.aggregates) {
+        for aggregate in &mut self.aggregates {
+            let summary = aggregate.summary_types();
+            let Some(entries) = aggregate.entries() else { continue };
             spilled.needs_full_snapshot |= !entries.log.release();
-            entries.keep_on_disk(disk, &self.keys)?;
-            entries.write_all(&self.keys)?;
+            entries.move_to_disk(disk, &self.keys, summary)?;
         }
         // During a restore, entries can precede their group.
         spilled.is_empty = self.keys.count() == 0;
         self.spilled = Some(spilled);
+        if self.is_keyless() {
+            return Ok(());
+        }
+        let all: Vec<u32> = (0..self.keys.count() as u32).collect();
+        all.chunks(part_length(all.len())).try_for_each(|part| self.write_summaries(part))?;
         let live = self.live_groups();
         live.chunks(part_length(live.len())).try_for_each(|part| self.write(part))
     }
@@ -82,9 +93,8 @@ impl GroupAggregate {
             let found = spilled.table.get(&keys)?;
             for aggregate in &mut self.aggregates {
                 let Some(entries) = aggregate.entries() else { continue };
-                if let Some(changes) = entries.load(&new, &keys)? {
-                    aggregate.entries_changed(&changes)?;
-                }
+                let (loaded, summaries) = entries.load_summaries(&new, &keys)?;
+                aggregate.set_summaries(&loaded, &summaries)?;
             }
             let loaded: Vec<usize> =
                 found.positions.iter().map(|position| new[*position as usize] as usize).collect();
@@ -110,8 +120,9 @@ impl GroupAggregate {
         let at = usize::from(chunk.table).saturating_sub(1);
         let Some(aggregate) = self.aggregates.get_mut(at) else { return Ok(()) };
         if let Some(entries) = aggregate.entries() {
-            let changes = entries.restore_part(chunk, &groups, unstored)?;
+            let changes = entries.restore_part(chunk, &groups, &self.keys, unstored)?;
             aggregate.entries_changed(&changes)?;
+            aggregate.refill(&changes.groups, &self.keys)?;
         }
         if let Some(spilled) = &mut self.spilled {
             groups.iter().for_each(|group| spilled.mark_changed(*group));
@@ -131,6 +142,10 @@ impl GroupAggregate {
 
     /// Clears the state of `groups` without retracting their results.
     fn expire(&mut self, groups: &[u32]) -> Result<()> {
+        // Clearing groups reads all entries.
+        if groups.is_empty() {
+            return Ok(());
+        }
         for group in groups {
             let group = *group as usize;
             if std::mem::take(&mut self.weights[group]) > 0 {
@@ -182,6 +197,9 @@ impl GroupAggregate {
             }
         }
         self.flush()?;
+        if self.is_keyless() {
+            return entries_of(&mut self.aggregates).try_for_each(|entries| entries.evict_keyless());
+        }
         let Some(spilled) = &self.spilled else { return Ok(()) };
         let mut recent = spilled.eviction.recent_keys();
         recent.retain(|group| self.weights[*group as usize] > 0);
@@ -220,8 +238,21 @@ impl GroupAggregate {
         if groups.is_empty() {
             return Ok(());
         }
-        self.write(&groups)?;
-        entries_of(&mut self.aggregates).try_for_each(|entries| entries.flush(&groups, &self.keys))
+        if !self.is_keyless() {
+            self.write(&groups)?;
+            self.write_summaries(&groups)?;
+        }
+        entries_of(&mut self.aggregates).try_for_each(|entries| entries.flush(&self.keys))
+    }
+
+    fn write_summaries(&mut self, groups: &[u32]) -> Result<()> {
+        for aggregate in &mut self.aggregates {
+            let summaries = aggregate.summaries(groups)?;
+            if let Some(entries) = aggregate.entries() {
+                entries.write_summaries(groups, &self.keys.take(groups)?, &summaries)?;
+            }
+        }
+        Ok(())
     }
 
     fn write(&mut self, groups: &[u32]) -> Result<()> {

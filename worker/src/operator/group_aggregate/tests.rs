@@ -26,7 +26,7 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::stream::MiniBatch;
 
-use super::{GroupAggregate, InputKind, LocalGroupAggregate};
+use super::{GroupAggregate, InputKind, LocalGroupAggregate, accumulators::entries_of};
 use crate::{
     operator::{
         testing::{
@@ -318,6 +318,36 @@ fn state_larger_than_memory_gives_the_same_result() {
         both.rows(Side::Left, &rows, event, &format!("after batch {part}"));
     }
     assert_memory_within_shares(&small, MEMORY_BYTES, &large);
+}
+
+#[test]
+fn a_group_larger_than_memory_is_not_read_for_each_batch() {
+    for (keyed, updating) in [(true, true), (true, false), (false, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let input = schema(&["k", "v"], updating);
+        let make = || {
+            let pool = pool(256 << 10);
+            let mut aggregate =
+                aggregate_with(InputKind::Rows { updating }, keyed, FUNCTIONS.len(), memory_of(&pool));
+            assert!(aggregate.keep_on_disk(&disk(dir.path(), &pool)).unwrap());
+            aggregate
+        };
+        let mut run = Run::new([keyed.then_some(0), None], || Any::One(Box::new(make())));
+        let mut observed = make();
+        let mut table = Table::default();
+        for part in 0..6 {
+            let change = |value: i64| table.change(vec![Some(1), Some(value)], updating && part == 4);
+            let first = part % 4 * 2000;
+            let rows = batch(&input, &Vec::from_iter((first..first + 3000).map(change)));
+            run.rows(Side::Left, &rows);
+            assert_eq!(run.total, expected(&table.rows, keyed));
+            run.inject(if part % 2 == 0 { Event::Restart } else { Event::Checkpoint });
+            observed.process_batch(rows, &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+        }
+        let row = batch(&input, &[(vec![Some(1), Some(5000)], 1)]);
+        observed.process_batch(row, &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+        assert!(entries_of(&mut observed.aggregates).all(|entries| entries.table.count() == 1));
+    }
 }
 
 #[test]
