@@ -410,6 +410,14 @@ async fn a_running_statement_is_not_refused() {
 }
 
 #[tokio::test]
+async fn an_outer_interval_join_stays_a_regular_join_for_the_state_of_one() {
+    let query = edited(INTERVAL_JOIN, "JOIN", "LEFT JOIN");
+    let released = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
+    assert!(needs_legacy_plan(&released, &query).await);
+    assert!(!needs_legacy_plan(&plan(&query).await, &query).await);
+}
+
+#[tokio::test]
 async fn the_integers_of_a_python_table_keep_their_stored_type() {
     let query = "SELECT num, n FROM sales JOIN (VALUES (-1), (2)) AS t (n) ON item = n";
     let widened = edited(query, "-1", "CAST(-1L AS BIGINT)");
@@ -455,6 +463,16 @@ async fn a_clause_stays_ignored_for_state_from_without_it() {
 async fn the_check_of_an_xor_operand_is_no_part_of_the_state() {
     let meanings = format!("{:?}", plan("SELECT MAX((num * 1.0) ^ 3) FROM sales").await.state_meanings());
     assert!(meanings.contains("BIT_XOR") && !meanings.contains("xor_operand"), "{meanings}");
+}
+
+#[tokio::test]
+async fn stored_partitions_keep_their_over_operator() {
+    for call in ["ROW_NUMBER()", "RANK()", "LAG(num)", "COUNT(DISTINCT num)"] {
+        let query = format!("SELECT {call} OVER (PARTITION BY item ORDER BY ts) FROM sales");
+        let running = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
+        assert!(format!("{:?}", plan(&query).await.state_meanings()).contains("OverAggregate"), "{query}");
+        assert!(needs_legacy_plan(&running, &query).await, "{query}");
+    }
 }
 
 async fn needs_legacy_plan(running: &JobGraph, script: &str) -> bool {
