@@ -13,6 +13,7 @@ mod rows;
 mod registers;
 mod expression;
 mod attempt;
+mod prefilter;
 mod output;
 mod partition;
 mod matcher;
@@ -20,7 +21,7 @@ mod matcher;
 mod tests;
 
 pub use definition::{Aggregate, Definition, Navigation, Reference, RowsPerMatch, Skip, Variables};
-pub use encoding::encode_keys;
+pub use encoding::{decode_keys, encode_keys};
 pub use expression::{Arithmetic, Expression, Function};
 pub use matcher::{Matcher, Query};
 pub use output::Guard;
