@@ -16,10 +16,7 @@ use datafusion::{
     execution::TaskContext,
     physical_plan::{ExecutionPlan, ExecutionPlanProperties as _, coop::CooperativeExec},
 };
-use futures::{
-    StreamExt as _, TryStreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_connector_core::{
     ConnectorRegistry, checkpoint_storage,
     guarantees::{LossPolicy, Resume},
@@ -27,8 +24,10 @@ use thalweg_connector_core::{
     source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
-    CheckpointId, EdgeId, FailureKind, TaskDescriptor,
+    CheckpointId, EdgeId, FailureKind, TaskDescriptor, VertexOutput,
     checkpoint::{Barrier, Manifest, SubtaskSnapshot},
+    exchange::Partitioning,
+    fetch_interval,
     options::{self, Key, Value},
     task::TaskSplits,
 };
@@ -50,8 +49,8 @@ use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
-        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput,
-        Timing, check_ranges,
+        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, Producers, SourceInput, TableWatermark,
+        TaskInput, Timing, check_ranges, start_together,
     },
     lookups,
     streaming::StreamingTask,
@@ -78,8 +77,6 @@ use crate::{
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
-/// Each producer's event stream, with the input side that it feeds.
-type Producers = Vec<(Side, BoxStream<'static, Result<Event, DataFusionError>>)>;
 
 /// Everything needed to build a [`StreamingTask`].
 pub struct StreamingParts<'a> {
@@ -183,13 +180,13 @@ impl StreamingParts<'_> {
                 TaskInput::Edges(EdgeInput::new(producers))
             }
             ChainInput::TwoInput { left, right, kind, .. } => {
-                let mut producers = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
+                let left = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
                 let right = opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?;
-                producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
-                TaskInput::Edges(EdgeInput::new(producers))
+                TaskInput::Edges(EdgeInput::new(opener.both_sides(kind, left, right)))
             }
         };
         Ok(StreamingTask {
+            first_rows: first_rows(self.descriptor, &context),
             input,
             chain,
             response_ready: lookups.response_ready,
@@ -303,6 +300,15 @@ fn always_idle(producers: Producers) -> Producers {
         .collect()
 }
 
+fn takes_checkpoints(descriptor: &TaskDescriptor) -> bool {
+    option(descriptor, &options::CHECKPOINT_INTERVAL).is_ok_and(|interval| !interval.is_zero())
+}
+
+/// Returns the size of the first batches. No task knows yet how slow a row is, so a job with checkpoints tries one.
+fn first_rows(descriptor: &TaskDescriptor, context: &TaskContext) -> usize {
+    if takes_checkpoints(descriptor) { 1 } else { context.session_config().batch_size() }
+}
+
 fn subtask(descriptor: &TaskDescriptor) -> Subtask {
     Subtask { index: descriptor.attempt.subtask.index, parallelism: descriptor.parallelism }
 }
@@ -345,6 +351,16 @@ struct InputOpener<'a> {
 }
 
 impl InputOpener<'_> {
+    fn both_sides(&self, kind: &TwoInputKind, mut producers: Producers, right: Producers) -> Producers {
+        producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
+        match kind {
+            TwoInputKind::Join(_) | TwoInputKind::IntervalJoin(_) if takes_checkpoints(self.descriptor) => {
+                start_together(producers)
+            }
+            _ => producers,
+        }
+    }
+
     async fn source(
         self,
         uid: &str,
@@ -370,12 +386,15 @@ impl InputOpener<'_> {
         let timing = Timing {
             idle_timeout: (!idle.is_zero()).then_some(idle),
             rows_per_second: (rate > 0).then_some(rate),
+            first_rows: first_rows(self.descriptor, &self.context),
+            full_rows: self.context.session_config().batch_size(),
         };
-        let batch_rows = timing.batch_rows(self.context.session_config().batch_size());
+        let batch_rows = timing.batch_rows();
         if let Some(mut reader) = self.connector_reader(&plan, batch_rows, restored).await? {
             let interval: Duration = option(self.descriptor, &options::CHECKPOINT_INTERVAL)?;
             reader.start((!interval.is_zero()).then_some(interval))?;
-            return Ok(SourceInput::new(uid.to_owned(), reader, barriers, timing, None, counters));
+            let source = SourceInput::new(uid.to_owned(), reader, barriers, timing, None, counters);
+            return Ok(source.with_fetch_interval(self.fetch_interval()?));
         }
         let splits = self.planned_splits(&plan).map_err(rejected)?;
         // A finished source reads nothing more, however its files are divided.
@@ -388,6 +407,13 @@ impl InputOpener<'_> {
         let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy, files)?;
         let plan = Some((whole, self.context));
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
+    }
+
+    fn fetch_interval(&self) -> Result<Duration, TaskError> {
+        let is_shuffled = *self.descriptor.output == VertexOutput::Edges
+            && self.descriptor.outputs.iter().all(|edge| !matches!(edge.partitioning, Partitioning::Forward));
+        let interval = fetch_interval::of(&self.descriptor.options, is_shuffled);
+        interval.map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))
     }
 
     /// Returns the loss policy of the scanned table, unless its splits always have the same rows.
@@ -471,9 +497,11 @@ impl InputOpener<'_> {
     ) -> Result<Producers, TaskError> {
         let schema: SchemaRef =
             codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
+        let first_rows = Some(first_rows(self.descriptor, &self.context));
         let mut producers = Vec::new();
         for edge in edges {
-            producers.extend(gates.events(*edge, &schema)?.into_iter().map(|events| (side, events)));
+            producers
+                .extend(gates.events(*edge, &schema, first_rows)?.into_iter().map(|events| (side, events)));
         }
         Ok(producers)
     }
