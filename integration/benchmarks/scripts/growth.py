@@ -31,6 +31,8 @@ FACTOR = 10
 RATIO_MAX = 25
 # A shorter time is mostly noise.
 CPU_S_MIN = 0.02
+# Batch mode is slow to count distinct values in long sliding windows.
+COMPARED_ROWS_MAX = 10_000
 
 # The costs on the small and the large table, and what is wrong with the answer.
 Outcome = tuple[Cost, Cost, str | None]
@@ -48,6 +50,7 @@ def stream(case: Case, engines: Engines, count: int, rounds: int) -> Outcome:
     before, after = (
         typical([full_speed(engines, case, count * factor) for _ in range(rounds)]) for factor in (1, FACTOR)
     )
+    count = min(count, COMPARED_ROWS_MAX)
     found, expected = (answer(engines, case, count, mode) for mode in ("streaming", "batch"))
     if found != expected:
         return before, after, f"the {len(found)} rows differ from the {len(expected)} of batch mode"
