@@ -169,7 +169,8 @@ impl FileReader {
             FileFormat::Parquet => self.read_parquet(&split, from)?,
             _ => self.read_other(&split, &deletes).await?,
         };
-        if let Some(limit) = self.limit.clone() {
+        // Only streams have a limit, and only batch jobs a filter, whose rows are not consecutive.
+        if let (Some(limit), None) = (self.limit.clone(), &self.filter) {
             batches = divided(batches, limit, from);
         }
         let rows = batches.try_filter_map(move |read| {
@@ -327,9 +328,13 @@ impl FileReader {
 }
 
 fn divided(batches: PositionedBatches, limit: BatchLimit, from: u64) -> PositionedBatches {
-    let parts = batches.map_ok(move |(first, batch)| {
+    let parts = batches.map_ok(move |PositionedRows { batch, window, .. }| {
+        let first = window.start;
         let parts = limit.parts(batch, from.saturating_sub(first));
-        stream::iter(parts.map(move |(offset, part)| Ok::<_, Error>((first + offset, part))))
+        stream::iter(
+            parts
+                .map(move |(offset, part)| Ok::<_, Error>(PositionedRows::consecutive(first + offset, part))),
+        )
     });
     parts.try_flatten().boxed()
 }

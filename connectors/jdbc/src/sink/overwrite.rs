@@ -103,7 +103,7 @@ impl<'a> Overwrite<'a> {
                 .iter()
                 .all(|(_, name)| target.key_columns().any(|key| key.column.name == *name));
             if reference.resets_indirectly && !is_to_key {
-                self.loss.possible(&format!(
+                self.loss.possible(format!(
                     "table {} refers to values that may change, and a foreign key may then be set to NULL or its \
                      default through a cascade, a trigger or a generated column; check those rows",
                     reference.table

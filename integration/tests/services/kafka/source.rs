@@ -302,7 +302,7 @@ async fn only_a_reader_that_has_caught_up_waits_for_its_fetch_interval() {
     let table = table("gathered", &[("properties.max.partition.fetch.bytes", "1")]);
     let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     reader.set_fetch_interval(FetchInterval::new(Duration::from_secs(1 << 25)).unwrap());
-    take(reader.as_mut(), 2).await;
+    take(reader.as_mut(), 2).await.unwrap();
     assert!(reader.has_caught_up());
     write_numbers(&topics, "gathered", 1, 2..3).await;
     assert!(tokio::time::timeout(Duration::from_millis(200), reader.next()).await.is_err());
