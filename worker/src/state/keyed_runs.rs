@@ -73,16 +73,6 @@ impl KeyedRuns {
         Ok(Some(Self { disk, order, columns, keys, table, key_groups, runs: Vec::new() }))
     }
 
-    /// Returns the disk that holds the runs.
-    pub fn disk(&self) -> &LocalDisk {
-        &self.disk
-    }
-
-    /// Returns the schema of the lookup key.
-    pub fn keys(&self) -> &SchemaRef {
-        &self.keys
-    }
-
     /// Returns whether no rows are on disk.
     pub fn is_empty(&self) -> bool {
         self.runs.is_empty()

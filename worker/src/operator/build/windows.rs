@@ -159,8 +159,9 @@ impl BuildContext<'_> {
         input: &SchemaRef,
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let output = codec::decode(&spec.columns, self.context)?.schema();
-        let plan = (self.lower)(codec::decode(&spec.plan, self.context)?)?;
-        let functions = SubPlan::new(plan, self.context, without_weight(&output))?;
+        let plan = codec::decode(&spec.plan, self.context)?;
+        let functions =
+            SubPlan::new((self.lower)(Arc::clone(&plan))?, self.context, without_weight(&output))?;
         let (keys, input) = (self.expressions(&spec.keys, input)?, Arc::clone(input));
         let (groups, memory) = (self.key_groups, self.memory(name));
         let operator: Box<dyn Operator> = match &spec.event_time {
@@ -173,8 +174,12 @@ impl BuildContext<'_> {
             }
             None => {
                 let output = Arc::clone(&output);
-                let shape = over_partitions::Shape { functions, keys, input, output };
-                Box::new(OverPartitions::new(shape, groups, memory)?)
+                let reach = over_partitions::Reach::of(&plan, keys.len(), &without_weight(&input))
+                    .unwrap_or_default();
+                let shape = over_partitions::Shape { functions, reach, keys, input, output };
+                let mut operator = OverPartitions::new(shape, groups, memory)?;
+                self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
+                Box::new(operator)
             }
         };
         Ok((operator, output))

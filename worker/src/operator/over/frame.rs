@@ -51,8 +51,7 @@ pub enum Ranking {
 
 impl Ranking {
     fn of(expr: &Arc<dyn WindowExpr>) -> Option<Self> {
-        let function = expr.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr();
-        match function.as_any().downcast_ref::<WindowUDFExpr>()?.fun().name() {
+        match window_function(expr)?.fun().name() {
             "rank" => Some(Self::Rank),
             "dense_rank" => Some(Self::DenseRank),
             _ => None,
@@ -62,12 +61,20 @@ impl Ranking {
 
 /// Extracts the functions from a plan whose root is a DataFusion window operator.
 pub fn functions_of(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<Function>> {
-    let exprs = match (plan.downcast_ref::<BoundedWindowAggExec>(), plan.downcast_ref::<WindowAggExec>()) {
-        (Some(bounded), _) => bounded.window_expr(),
-        (_, Some(plain)) => plain.window_expr(),
-        _ => return Err(DataFusionError::Plan(format!("operator {} is not a window operator", plan.name()))),
-    };
+    let exprs = window_exprs(plan)
+        .ok_or_else(|| DataFusionError::Plan(format!("operator {} is not a window operator", plan.name())))?;
     exprs.iter().map(Function::of).collect()
+}
+
+/// Returns the calls of a DataFusion window operator.
+pub fn window_exprs(plan: &Arc<dyn ExecutionPlan>) -> Option<&[Arc<dyn WindowExpr>]> {
+    let bounded = plan.downcast_ref::<BoundedWindowAggExec>().map(BoundedWindowAggExec::window_expr);
+    bounded.or_else(|| plan.downcast_ref::<WindowAggExec>().map(WindowAggExec::window_expr))
+}
+
+/// Returns the function of a call, unless it is an aggregate.
+pub fn window_function(expr: &Arc<dyn WindowExpr>) -> Option<&WindowUDFExpr> {
+    expr.as_any().downcast_ref::<StandardWindowExpr>()?.get_standard_func_expr().as_any().downcast_ref()
 }
 
 impl Frame {

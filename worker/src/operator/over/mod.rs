@@ -24,4 +24,5 @@ mod state_tests;
 
 pub use by_arrival::OverByArrival;
 pub use frame::{Frame, Function, functions_of};
+pub(super) use frame::{window_exprs, window_function};
 pub use operator::{Over, Shape};

@@ -7,6 +7,8 @@
 //! rows exactly as emitted in order to retract them, because a recomputation may order ties differently.
 
 mod partitions;
+mod state;
+mod reach;
 mod operator;
 mod settled;
 #[cfg(test)]
@@ -15,4 +17,5 @@ mod tests;
 mod settled_tests;
 
 pub use operator::{OverPartitions, Shape};
+pub use reach::Reach;
 pub use settled::{SettledOver, SettledShape};

@@ -1,15 +1,14 @@
 //! The `OverPartitions` operator, for `OVER` functions whose results can change.
 //!
 //! For example, a new row changes the `LEAD` of the row before it. A row's weight is its multiplicity in the
-//! changelog; a negative weight retracts it. The state log (`log`) records changes for incremental
-//! checkpoints.
+//! changelog; a negative weight retracts it.
 
 use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
-    compute::{concat_batches, take_arrays, take_record_batch},
-    datatypes::SchemaRef,
+    array::{AsArray as _, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
+    compute::{cast, concat_batches, kernels::numeric::add, take_arrays, take_record_batch},
+    datatypes::{DataType, Int64Type, SchemaRef},
 };
 use datafusion::{
     error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr,
@@ -17,21 +16,27 @@ use datafusion::{
 };
 use thalweg_plan::{stream::changelog::without_weight, tree::Tree as _};
 
-use super::partitions::Partitions;
+use super::{
+    partitions::{BatchRow, Partitions, sorted_rows},
+    reach::{Reach, Span},
+    state::State,
+};
 use crate::{
     evaluate::sort_order::is_newest_first,
     operator::{
-        changelog,
+        changelog::{self, Weights},
         sub_plan::SubPlan,
         traits::{Next, Operator},
     },
-    state::{Restored, Snapshot, check_schema, id_set::IdSet, key_group::hashes, state_log::StateLog},
+    state::{Restored, Snapshot, key_group::hashes, local_disk::LocalDisk},
 };
 
 /// The configuration of an [`OverPartitions`] operator.
 pub struct Shape {
-    /// The window plan, which is run on whole partitions.
+    /// The window plan, which is run on the rows around a batch's changes.
     pub functions: SubPlan,
+    /// Which rows those are.
+    pub reach: Reach,
     /// The `PARTITION BY` expressions.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
     pub input: SchemaRef,
@@ -39,7 +44,7 @@ pub struct Shape {
     pub output: SchemaRef,
 }
 
-/// Recomputes every partition that a batch touches and emits the difference as a changelog.
+/// Recomputes the rows that a batch can affect, and emits the difference as a changelog.
 pub struct OverPartitions {
     functions: SubPlan,
     /// Whether the plan sorts rows that tie against their order of arrival.
@@ -47,11 +52,26 @@ pub struct OverPartitions {
     /// The input schema without the weight column.
     input: SchemaRef,
     output: SchemaRef,
-    partitions: Partitions,
-    touched: IdSet,
-    log: StateLog,
-    key_groups: u16,
+    reach: Reach,
+    state: State,
     memory: MemoryReservation,
+}
+
+/// The rows that are recomputed for a batch.
+#[derive(Default)]
+struct Selection<'a> {
+    /// The stored rows whose results may change.
+    affected: Vec<u32>,
+    /// The stored rows that the plan reads.
+    kept: Vec<u32>,
+    /// The offsets of the batch's rows that the plan reads.
+    added: Vec<u32>,
+    /// The input hashes of the rows that are read but not affected. Their frames are incomplete.
+    unaffected: foldhash::HashSet<u64>,
+    /// For each partition, the position of the first row that is read.
+    starts: foldhash::HashMap<usize, usize>,
+    /// Each changed group of several peers, with their input hashes in the order that the plan gets.
+    ties: Vec<(&'a BatchRow<'a>, Vec<u64>)>,
 }
 
 impl OverPartitions {
@@ -63,82 +83,165 @@ impl OverPartitions {
             let last = node.downcast_ref::<SortExec>().and_then(|sort| sort.expr().last());
             Ok(last.is_some_and(|key| is_newest_first(&key.expr, key.options)))
         })?;
+        let partitions = Partitions::new(shape.keys, shape.reach.order(), &columns, input.fields().len())?;
         Ok(Self {
             reverses_ties,
             functions: shape.functions,
-            partitions: Partitions::new(shape.keys, &columns, input.fields().len())?,
+            reach: shape.reach,
+            state: State::new(partitions, 0, Arc::clone(&shape.output), key_groups),
             input,
             output: shape.output,
-            touched: IdSet::default(),
-            log: StateLog::new(0),
-            key_groups,
             memory,
         })
     }
 
-    /// For the partitions that `batch` touches, returns the ids of the rows emitted so far, and the input
-    /// rows after applying the batch.
-    fn touched_rows(&mut self, batch: &RecordBatch) -> Result<(Vec<u32>, RecordBatch)> {
+    /// Enables spilling, if the input is partitioned.
+    pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
+        self.state.keep_on_disk(disk);
+    }
+
+    /// Applies a batch, and returns the retractions and the insertions of the output.
+    fn apply(&mut self, batch: &RecordBatch) -> Result<[RecordBatch; 2]> {
         let (rows, weights) = changelog::split(batch)?;
-        let partitions = self.partitions.intern(&rows)?;
+        let ids = self.state.load(&rows)?;
+        let sort_keys = self.state.partitions.sort_keys_of(&rows)?;
+        let sorted = sorted_rows(&ids, sort_keys.as_ref());
         let input_hashes = hashes(rows.columns(), rows.num_rows())?;
-        partitions.iter().for_each(|partition| {
-            self.touched.mark(*partition);
-        });
-        let touched = self.touched.take();
-        let before: Vec<u32> =
-            touched.iter().flat_map(|partition| self.partitions.list(*partition as usize)).copied().collect();
-        // Count the retractions of each row. They can cancel stored rows or insertions in this batch.
-        let mut retractions: HashMap<(usize, u64), i64> = HashMap::new();
-        for (row, partition) in partitions.iter().enumerate() {
-            let weight = changelog::weight(&weights, row);
-            if weight < 0 {
-                *retractions.entry((*partition, input_hashes[row])).or_default() -= weight;
-            }
+        let mut selection = Selection::default();
+        for own in sorted.chunk_by(|left, right| left.partition == right.partition) {
+            self.select(own, &input_hashes, &weights, &mut selection);
+            self.state.partitions.all[own[0].partition].matches_results = true;
         }
-        let mut stays = |partition: usize, hash: u64| match retractions.get_mut(&(partition, hash)) {
-            Some(count) if *count > 0 => {
-                *count -= 1;
-                false
-            }
-            _ => true,
-        };
-        let mut kept = Vec::with_capacity(before.len());
-        for partition in touched {
-            let list = self.partitions.list(partition as usize).iter();
-            kept.extend(list.filter(|row| stays(partition as usize, self.partitions.hashes(**row).input)));
+        let computed = self.compute(&rows, &selection)?;
+        let computed = self.continue_ranks(computed, &selection)?;
+        let changes = self.changes(&selection, &computed)?;
+        self.state.change(&concat_batches(&self.output, &changes)?)?;
+        let partitions = &mut self.state.partitions;
+        for (row, computed) in selection.ties {
+            let list = partitions.list(row.partition);
+            let peers = &list[partitions.peers(list, row.sort_key)];
+            let is_same = peers.iter().map(|peer| partitions.hashes(*peer).input).eq(computed);
+            partitions.all[row.partition].matches_results &= is_same;
         }
-        let mut added = Vec::new();
-        for (row, partition) in partitions.iter().enumerate() {
-            for _ in 0..changelog::weight(&weights, row) {
-                if stays(*partition, input_hashes[row]) {
-                    added.push(row as u32);
+        Ok(changes)
+    }
+
+    /// Adds what must be recomputed for the sorted `changes` of one partition to `selection`.
+    fn select<'a>(
+        &self,
+        changes: &'a [BatchRow<'a>],
+        input_hashes: &[u64],
+        weights: &Weights,
+        selection: &mut Selection<'a>,
+    ) {
+        let partitions = &self.state.partitions;
+        let id = changes[0].partition;
+        let list = partitions.list(id);
+        let hash = |row: &u32| partitions.hashes(*row).input;
+        let mut spans = Vec::new();
+        if !partitions.all[id].matches_results {
+            spans.push(Span { affected: 0..list.len(), read: 0..list.len() });
+        }
+        // Retractions can cancel stored rows or insertions in this batch.
+        let mut retractions: HashMap<u64, i64> = HashMap::new();
+        for row in changes.iter().filter(|row| changelog::weight(weights, row.offset) < 0) {
+            *retractions.entry(input_hashes[row.offset]).or_default() -=
+                changelog::weight(weights, row.offset);
+        }
+        let mut removed: Vec<usize> = Vec::new();
+        let mut staying = Vec::new();
+        for changed in changes.chunk_by(|left, right| left.sort_key == right.sort_key) {
+            let peers = partitions.peers(list, changed[0].sort_key);
+            self.reach.add(&mut spans, partitions, list, &peers);
+            staying.clear();
+            let mut stays = |hash: u64| match retractions.get_mut(&hash) {
+                Some(count) if *count > 0 => {
+                    *count -= 1;
+                    false
                 }
+                _ => {
+                    staying.push(hash);
+                    true
+                }
+            };
+            removed.extend(peers.filter(|at| !stays(hash(&list[*at]))));
+            for row in changed {
+                let copies =
+                    (0..changelog::weight(weights, row.offset)).filter(|_| stays(input_hashes[row.offset]));
+                selection.added.extend(copies.map(|_| row.offset as u32));
             }
+            if staying.len() > 1 {
+                selection.ties.push((&changed[0], std::mem::take(&mut staying)));
+            }
+        }
+        selection.starts.insert(id, spans[0].read.start);
+        for Span { affected, read } in spans {
+            let around = list[read.start..affected.start].iter().chain(&list[affected.end..read.end]);
+            selection.unaffected.extend(around.map(hash));
+            selection.affected.extend(&list[affected]);
+            selection.kept.extend(read.filter(|at| removed.binary_search(at).is_err()).map(|at| list[at]));
+        }
+    }
+
+    /// Runs the plan on the selected rows.
+    fn compute(
+        &self,
+        rows: &RecordBatch,
+        Selection { kept, added, .. }: &Selection<'_>,
+    ) -> Result<RecordBatch> {
+        let schema = self.state.partitions.schema();
+        if kept.is_empty() && added.is_empty() {
+            return Ok(RecordBatch::new_empty(Arc::clone(schema)));
         }
         // `COUNT(*) OVER ()` has rows without columns.
         let input_rows = |columns, count| {
             let options = RecordBatchOptions::new().with_row_count(Some(count));
             RecordBatch::try_new_with_options(Arc::clone(&self.input), columns, &options)
         };
-        let kept =
-            input_rows(self.partitions.take(&kept)?.columns()[..rows.num_columns()].to_vec(), kept.len())?;
-        let added = UInt32Array::from(added);
+        let kept = input_rows(
+            self.state.partitions.take(kept)?.columns()[..rows.num_columns()].to_vec(),
+            kept.len(),
+        )?;
+        let added = UInt32Array::from(added.clone());
         let added = input_rows(take_arrays(rows.columns(), &added, None)?, added.len())?;
-        Ok((before, concat_batches(&self.input, [&kept, &added])?))
+        Ok(concat_batches(schema, &self.functions.run(self.functions.plan(), vec![vec![kept, added]])?)?)
     }
 
-    /// Diffs the rows emitted so far against the recomputed rows. Returns `None` if nothing changed.
-    fn changes(&self, before: &[u32], current: Vec<RecordBatch>) -> Result<Option<RecordBatch>> {
-        let columns = without_weight(&self.output);
-        let current = concat_batches(&columns, &current)?;
+    /// Adds the ranks of the rows that the plan has not read.
+    fn continue_ranks(&mut self, computed: RecordBatch, selection: &Selection<'_>) -> Result<RecordBatch> {
+        if self.reach.ranks.is_empty() {
+            return Ok(computed);
+        }
+        let partitions = &mut self.state.partitions;
+        let ids = partitions.intern(&computed)?;
+        let starts: Vec<_> = selection.starts.iter().filter(|(_, start)| **start > 0).collect();
+        let firsts: Vec<u32> = starts.iter().map(|(id, start)| partitions.list(**id)[**start]).collect();
+        let firsts = partitions.take(&firsts)?;
+        let mut columns = computed.columns().to_vec();
+        for &(column, is_dense) in &self.reach.ranks {
+            let stored = cast(firsts.column(column), &DataType::Int64)?;
+            let stored = starts.iter().zip(stored.as_primitive::<Int64Type>().values());
+            let skipped: foldhash::HashMap<usize, i64> = stored
+                .map(|((id, start), rank)| (**id, if is_dense { rank - 1 } else { **start as i64 }))
+                .collect();
+            let skipped =
+                Int64Array::from_iter_values(ids.iter().map(|id| skipped.get(id).copied().unwrap_or(0)));
+            columns[column] = add(&columns[column], &cast(&skipped, columns[column].data_type())?)?;
+        }
+        Ok(RecordBatch::try_new(computed.schema(), columns)?)
+    }
+
+    /// Diffs the rows emitted so far against the recomputed rows. Returns retractions and insertions.
+    fn changes(&self, selection: &Selection<'_>, current: &RecordBatch) -> Result<[RecordBatch; 2]> {
         let mut out: HashMap<u64, Vec<u32>> = HashMap::new();
-        for row in before {
-            out.entry(self.partitions.hashes(*row).whole).or_default().push(*row);
+        for row in &selection.affected {
+            out.entry(self.state.partitions.hashes(*row).whole).or_default().push(*row);
         }
         let mut new = Vec::new();
-        for (row, hashes) in self.partitions.hashes_of(&current)?.iter().enumerate() {
-            if out.get_mut(&hashes.whole).and_then(Vec::pop).is_none() {
+        for (row, hashes) in self.state.partitions.hashes_of(current)?.iter().enumerate() {
+            if !selection.unaffected.contains(&hashes.input)
+                && out.get_mut(&hashes.whole).and_then(Vec::pop).is_none()
+            {
                 new.push(row as u32);
             }
         }
@@ -147,53 +250,49 @@ impl OverPartitions {
         }
         let mut gone: Vec<u32> = out.into_values().flatten().collect();
         gone.sort_unstable();
-        if gone.is_empty() && new.is_empty() {
-            return Ok(None);
-        }
-        let weights = gone.iter().map(|_| -1).chain(new.iter().map(|_| 1));
-        let weights: ArrayRef = Arc::new(Int64Array::from_iter_values(weights));
-        let parts = [self.partitions.take(&gone)?, take_record_batch(&current, &UInt32Array::from(new))?];
-        let mut all = concat_batches(&columns, &parts)?.columns().to_vec();
-        all.push(weights);
-        Ok(Some(RecordBatch::try_new(Arc::clone(&self.output), all)?))
+        let weighted = |rows: RecordBatch, weight: i64| {
+            changelog::batch(&self.output, rows.columns().to_vec(), vec![weight; rows.num_rows()])
+        };
+        let new = take_record_batch(current, &UInt32Array::from(new))?;
+        Ok([weighted(self.state.partitions.take(&gone)?, -1)?, weighted(new, 1)?])
     }
 
-    fn resize(&mut self) -> Result<()> {
-        self.memory.try_resize(self.partitions.bytes() + self.log.bytes())
+    fn reserve_or_spill(&mut self) -> Result<()> {
+        let bytes = self.state.fit(&self.memory)?;
+        self.memory.try_resize(bytes)
     }
 }
 
 impl Operator for OverPartitions {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let (before, current) = self.touched_rows(&batch)?;
-        let computed = match current.num_rows() {
-            0 => Vec::new(),
-            _ => self.functions.run(self.functions.plan(), vec![vec![current]])?,
-        };
-        let Some(changes) = self.changes(&before, computed)? else { return Ok(()) };
-        self.partitions.change(&changes, usize::MAX)?;
-        self.log.push(changes.clone());
-        if self.log.is_long(self.partitions.len()) {
-            self.log.clear();
-            self.partitions.all()?.into_iter().for_each(|part| self.log.push(part));
+        let mut retractions = Vec::new();
+        let mut insertions = Vec::new();
+        for part in self.state.split(&batch)? {
+            let [retracted, inserted] = self.apply(&part)?;
+            retractions.push(retracted);
+            insertions.push(inserted);
+            self.reserve_or_spill()?;
         }
-        self.resize()?;
-        next.rows_in_parts(&changes)
+        // A row that moves to another partition must be retracted before it is inserted.
+        next.rows_in_parts(&concat_batches(&self.output, retractions.iter().chain(&insertions))?)
+    }
+
+    fn handle_memory_pressure(&mut self) -> Result<()> {
+        self.reserve_or_spill()
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
-        let partitions = &self.partitions;
-        self.log.snapshot(&mut snapshot, self.key_groups, |batch| partitions.keys_of(batch))?;
+        self.state.snapshot(&mut snapshot)?;
         Ok(snapshot)
     }
 
+    fn takes_state_in_parts(&self) -> bool {
+        self.state.can_spill()
+    }
+
     fn restore(&mut self, restored: Restored) -> Result<()> {
-        for chunk in restored.chunks {
-            check_schema(&chunk.rows, &self.output)?;
-            self.partitions.change(&chunk.rows, usize::MAX)?;
-            self.log.restore(chunk);
-        }
-        self.resize()
+        self.state.restore(restored.chunks, &self.memory)?;
+        self.reserve_or_spill()
     }
 }

@@ -2,19 +2,20 @@
 
 use std::{
     collections::{HashMap, VecDeque},
+    ops::Range,
     sync::Arc,
 };
 
 use arrow::{
-    array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions},
-    datatypes::SchemaRef,
-    row::{RowConverter, SortField},
+    array::{ArrayRef, RecordBatch, RecordBatchOptions},
+    compute::cast,
+    datatypes::{Field, SchemaRef},
+    row::{RowConverter, Rows, SortField},
 };
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
-use thalweg_plan::stream::changelog::with_weight;
 
 use crate::{
-    evaluate::keys::evaluated,
+    evaluate::{keys::evaluated, sort_order::SortOrder},
     operator::changelog,
     state::{key_group::hashes, row_store::RowStore},
 };
@@ -24,17 +25,66 @@ const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Rows grouped by partition key, possibly with function results after their input columns.
 pub struct Partitions {
+    /// Indexed by partition id.
+    pub all: Vec<Partition>,
+    pub key_fields: Vec<Field>,
     keys: Vec<Arc<dyn PhysicalExpr>>,
     converter: Option<RowConverter>,
     numbers: foldhash::HashMap<Box<[u8]>, usize>,
-    lists: Vec<Vec<u32>>,
     key_bytes: usize,
     rows: RowStore,
     /// Indexed by row id.
     hashes: Vec<Hashes>,
     /// The number of input columns.
     width: usize,
+    /// Each partition keeps only this many of its last rows.
+    pub rows_max: usize,
+    order: SortOrder,
+    order_converter: Option<RowConverter>,
+    /// Indexed by row id.
+    sort_keys: Option<Rows>,
     live: usize,
+}
+
+/// The rows of one key.
+#[derive(Default)]
+pub struct Partition {
+    list: Vec<u32>,
+    is_on_disk: bool,
+    /// Whether the stored results are known to have been computed with ties in the order of `list`. A
+    /// changelog does not tell which of two equal rows it retracts.
+    pub matches_results: bool,
+}
+
+impl Partition {
+    /// Returns whether it has no rows, and was not loaded from disk.
+    pub fn is_unused(&self) -> bool {
+        self.list.is_empty() && !self.is_on_disk
+    }
+}
+
+/// A row of a batch. It sorts by partition, sort key and arrival.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct BatchRow<'a> {
+    pub partition: usize,
+    pub sort_key: &'a [u8],
+    pub offset: usize,
+}
+
+/// Sorts the rows of a batch, given their partition ids and sort keys.
+pub fn sorted_rows<'a>(partitions: &[usize], sort_keys: Option<&'a Rows>) -> Vec<BatchRow<'a>> {
+    let row = |offset: usize| BatchRow {
+        partition: partitions[offset],
+        sort_key: key_at(sort_keys, offset),
+        offset,
+    };
+    let mut rows: Vec<_> = (0..partitions.len()).map(row).collect();
+    rows.sort_unstable();
+    rows
+}
+
+fn key_at(sort_keys: Option<&Rows>, row: usize) -> &[u8] {
+    sort_keys.map(|keys| keys.row(row).data()).unwrap_or_default()
 }
 
 /// The two hashes by which a stored row is identified.
@@ -48,14 +98,28 @@ pub struct Hashes {
 
 impl Partitions {
     /// Creates an empty store for rows of `schema`, whose first `width` columns are the input columns.
-    pub fn new(keys: Vec<Arc<dyn PhysicalExpr>>, schema: &SchemaRef, width: usize) -> Result<Self> {
-        let fields = keys.iter().map(|key| Ok(SortField::new(key.data_type(schema)?)));
-        let fields = fields.collect::<Result<Vec<_>>>()?;
+    pub fn new(
+        keys: Vec<Arc<dyn PhysicalExpr>>,
+        order: SortOrder,
+        schema: &SchemaRef,
+        width: usize,
+    ) -> Result<Self> {
+        let mut key_fields = Vec::new();
+        for (at, key) in keys.iter().enumerate() {
+            key_fields.push(Field::new(format!("key{at}"), key.data_type(schema)?, true));
+        }
+        let fields: Vec<_> = key_fields.iter().map(|key| SortField::new(key.data_type().clone())).collect();
+        let order_converter = order.converter(schema)?;
         Ok(Self {
+            sort_keys: order_converter.as_ref().map(|converter| converter.empty_rows(0, 0)),
+            order_converter,
+            order,
+            key_fields,
+            rows_max: usize::MAX,
             converter: if fields.is_empty() { None } else { Some(RowConverter::new(fields)?) },
             keys,
             numbers: Default::default(),
-            lists: Vec::new(),
+            all: Vec::new(),
             key_bytes: 0,
             rows: RowStore::new(Arc::clone(schema)),
             hashes: Vec::new(),
@@ -66,20 +130,24 @@ impl Partitions {
 
     /// Returns the partition id of each row, creating partitions as needed.
     pub fn intern(&mut self, rows: &RecordBatch) -> Result<Vec<usize>> {
+        self.intern_keys(&self.keys_of(rows)?, rows.num_rows())
+    }
+
+    fn intern_keys(&mut self, keys: &[ArrayRef], count: usize) -> Result<Vec<usize>> {
         let Some(converter) = &self.converter else {
-            self.lists.resize(1, Vec::new());
-            return Ok(vec![0; rows.num_rows()]);
+            self.all.resize_with(1, Partition::default);
+            return Ok(vec![0; count]);
         };
-        let converted = converter.convert_columns(&evaluated(&self.keys, rows)?)?;
-        let mut numbers = Vec::with_capacity(rows.num_rows());
+        let converted = converter.convert_columns(keys)?;
+        let mut numbers = Vec::with_capacity(count);
         for key in &converted {
             let number = match self.numbers.get(key.data()) {
                 Some(number) => *number,
                 None => {
                     self.key_bytes += key.data().len();
-                    self.numbers.insert(key.data().into(), self.lists.len());
-                    self.lists.push(Vec::new());
-                    self.lists.len() - 1
+                    self.numbers.insert(key.data().into(), self.all.len());
+                    self.all.push(Partition::default());
+                    self.all.len() - 1
                 }
             };
             numbers.push(number);
@@ -94,9 +162,30 @@ impl Partitions {
         Ok(whole.into_iter().zip(input).map(|(whole, input)| Hashes { whole, input }).collect())
     }
 
-    /// Returns the row ids of a partition, in insertion order.
+    /// Returns the row ids of a partition, by sort key and then in insertion order.
     pub fn list(&self, partition: usize) -> &[u32] {
-        &self.lists[partition]
+        &self.all[partition].list
+    }
+
+    /// Encodes the sort keys of `rows`, if there is an order.
+    pub fn sort_keys_of(&mut self, rows: &RecordBatch) -> Result<Option<Rows>> {
+        self.order.keys(&mut self.order_converter, rows)
+    }
+
+    /// Returns the sort key of a stored row.
+    pub fn sort_key(&self, row: u32) -> &[u8] {
+        key_at(self.sort_keys.as_ref(), row as usize)
+    }
+
+    /// Returns the positions in `list` of the rows with `sort_key`.
+    pub fn peers(&self, list: &[u32], sort_key: &[u8]) -> Range<usize> {
+        let start = list.partition_point(|row| self.sort_key(*row) < sort_key);
+        start..start + list[start..].partition_point(|row| self.sort_key(*row) == sort_key)
+    }
+
+    /// Returns the schema of the rows.
+    pub fn schema(&self) -> &SchemaRef {
+        self.rows.schema()
     }
 
     /// Returns the hashes of a stored row.
@@ -111,42 +200,61 @@ impl Partitions {
         Ok(RecordBatch::try_new_with_options(schema, self.rows.take(rows)?, &options)?)
     }
 
-    /// Applies insertions and retractions, then trims each affected partition to its last `keep` rows.
-    pub fn change(&mut self, changes: &RecordBatch, keep: usize) -> Result<()> {
+    /// Applies insertions and retractions, then trims each affected partition to its last `rows_max` rows.
+    pub fn change(&mut self, changes: &RecordBatch) -> Result<()> {
         let (rows, weights) = changelog::split(changes)?;
         let (partitions, hashes) = (self.intern(&rows)?, self.hashes_of(&rows)?);
         let first = self.rows.count() as u32;
         self.rows.push(rows.columns().to_vec(), rows.num_rows())?;
         self.hashes.extend_from_slice(&hashes);
-        for (row, partition) in partitions.iter().enumerate() {
-            for _ in 0..changelog::weight(&weights, row) {
-                self.lists[*partition].push(first + row as u32);
-                self.live += 1;
+        let sort_keys = self.sort_keys_of(&rows)?;
+        if let Some((stored, new)) = self.sort_keys.as_mut().zip(sort_keys.as_ref()) {
+            new.iter().for_each(|key| stored.push(key));
+        }
+        let sorted = sorted_rows(&partitions, sort_keys.as_ref());
+        let mut retracted = Vec::new();
+        for own in sorted.chunk_by(|left, right| left.partition == right.partition) {
+            let mut list = std::mem::take(&mut self.all[own[0].partition].list);
+            self.live -= list.len();
+            let tail = list.split_off(self.peers(&list, own[0].sort_key).start);
+            let mut rest = &tail[..];
+            for changed in own.chunk_by(|left, right| left.sort_key == right.sort_key) {
+                let peers = self.peers(rest, changed[0].sort_key);
+                let start = list.len() + peers.start;
+                list.extend_from_slice(&rest[..peers.end]);
+                rest = &rest[peers.end..];
+                retracted.clear();
+                for row in changed {
+                    let weight = changelog::weight(&weights, row.offset);
+                    list.extend((0..weight).map(|_| first + row.offset as u32));
+                    retracted.extend((weight..0).map(|_| hashes[row.offset]));
+                }
+                self.retract(&mut list, start, &retracted);
             }
+            list.extend_from_slice(rest);
+            list.drain(..list.len().saturating_sub(self.rows_max));
+            self.live += list.len();
+            self.all[own[0].partition].list = list;
         }
-        let mut retracted: HashMap<usize, Vec<Hashes>> = HashMap::new();
-        for (row, partition) in partitions.iter().enumerate() {
-            for _ in changelog::weight(&weights, row)..0 {
-                retracted.entry(*partition).or_default().push(hashes[row]);
-            }
-        }
-        retracted.iter().for_each(|(partition, rows)| self.retract(*partition, rows));
-        for partition in partitions {
-            let list = &mut self.lists[partition];
-            let excess = list.len().saturating_sub(keep);
-            list.drain(..excess);
-            self.live -= excess;
-        }
-        self.compact()
+        Ok(())
     }
 
-    /// Removes rows from a partition. A row that only got new results keeps its position, which breaks ties.
-    fn retract(&mut self, partition: usize, rows: &[Hashes]) {
+    /// Removes rows from `list[start..]`. A row that only got new results keeps its position, which breaks ties.
+    fn retract(&self, list: &mut Vec<u32>, start: usize, rows: &[Hashes]) {
+        match (rows, &list[start..]) {
+            ([], _) => return,
+            // The update of a row without peers needs no hash tables.
+            ([row], [old, _]) if self.hashes(*old) == *row => {
+                list.remove(start);
+                return;
+            }
+            _ => {}
+        }
         let mut counts: HashMap<u64, usize> = HashMap::new();
         rows.iter().for_each(|row| *counts.entry(row.whole).or_default() += 1);
         let mut successors: HashMap<u64, VecDeque<u32>> =
             rows.iter().map(|row| (row.input, VecDeque::new())).collect();
-        let before = std::mem::take(&mut self.lists[partition]);
+        let before = list.split_off(start);
         for row in &before {
             let Hashes { whole, input } = self.hashes(*row);
             let Some(successors) = successors.get_mut(&input) else { continue };
@@ -158,38 +266,79 @@ impl Partitions {
         let after = before.iter().filter_map(|row| {
             successors.get_mut(&self.hashes(*row).input).map_or(Some(*row), VecDeque::pop_front)
         });
-        self.lists[partition] = after.collect();
-        self.live -= before.len() - self.lists[partition].len();
+        list.extend(after);
     }
 
-    fn compact(&mut self) -> Result<()> {
+    /// Empties the partitions of `keys`, whose entries are about to be added.
+    pub fn reset(&mut self, keys: &[ArrayRef], is_on_disk: bool) -> Result<()> {
+        for id in self.intern_keys(keys, keys.first().map_or(0, |column| column.len()))? {
+            self.live -= self.all[id].list.len();
+            self.all[id] = Partition { is_on_disk, ..Partition::default() };
+        }
+        Ok(())
+    }
+
+    /// Returns the id and the encoded key of each partition that a spill must write.
+    pub fn used(&self) -> Vec<(usize, &[u8])> {
+        let mut used: Vec<_> = self.numbers.iter().map(|(key, id)| (*id, &key[..])).collect();
+        used.retain(|(id, _)| !self.all[*id].is_unused());
+        used.sort_unstable();
+        used
+    }
+
+    /// Returns the key columns for a part of [`Self::used`].
+    pub fn decode_keys(&self, used: &[(usize, &[u8])]) -> Result<Vec<ArrayRef>> {
+        let Some(converter) = &self.converter else { return Ok(Vec::new()) };
+        let parser = converter.parser();
+        let keys = converter.convert_rows(used.iter().map(|(_, key)| parser.parse(key)))?;
+        keys.iter().zip(&self.key_fields).map(|(key, field)| Ok(cast(key, field.data_type())?)).collect()
+    }
+
+    /// Removes all partitions.
+    pub fn clear(&mut self) -> Result<()> {
+        self.all = Vec::new();
+        self.numbers = Default::default();
+        self.key_bytes = 0;
+        self.live = 0;
+        self.keep_rows(&[])
+    }
+
+    fn keep_rows(&mut self, rows: &[u32]) -> Result<()> {
+        self.hashes = rows.iter().map(|row| self.hashes[*row as usize]).collect();
+        if let Some((keys, converter)) = self.sort_keys.as_mut().zip(self.order_converter.as_ref()) {
+            let before = std::mem::replace(keys, converter.empty_rows(rows.len(), 0));
+            rows.iter().for_each(|row| keys.push(before.row(*row as usize)));
+        }
+        self.rows.keep(rows)
+    }
+
+    /// Drops dead rows and unused partitions once there are many. This changes all ids.
+    pub fn compact(&mut self) -> Result<()> {
         if self.rows.count() <= 2 * self.live + COMPACTION_SLACK {
             return Ok(());
         }
-        let mut live: Vec<u32> = self.lists.iter().flatten().copied().collect();
+        let mut live = self.live_rows();
         live.sort_unstable();
         live.dedup();
-        self.rows.keep(&live)?;
-        self.hashes = live.iter().map(|row| self.hashes[*row as usize]).collect();
-        for row in self.lists.iter_mut().flatten() {
+        self.keep_rows(&live)?;
+        for row in self.all.iter_mut().flat_map(|partition| &mut partition.list) {
             *row = live.binary_search(row).unwrap_or_default() as u32;
         }
-        // Remove empty partitions and renumber the others.
-        let mut lists = Vec::new();
+        let mut used = Vec::new();
         let mut gone = 0;
         self.numbers.retain(|key, number| {
-            let list = std::mem::take(&mut self.lists[*number]);
-            if list.is_empty() {
+            let partition = std::mem::take(&mut self.all[*number]);
+            if partition.is_unused() {
                 gone += key.len();
                 return false;
             }
-            *number = lists.len();
-            lists.push(list);
+            *number = used.len();
+            used.push(partition);
             true
         });
         if self.converter.is_some() {
             self.key_bytes -= gone;
-            self.lists = lists;
+            self.all = used;
         }
         Ok(())
     }
@@ -199,21 +348,9 @@ impl Partitions {
         self.live
     }
 
-    /// Returns all live rows in batches, each partition in its order.
-    pub fn all_rows(&self) -> Result<Vec<RecordBatch>> {
-        let live: Vec<u32> = self.lists.iter().flatten().copied().collect();
-        live.chunks(64 << 10).map(|part| self.take(part)).collect()
-    }
-
-    /// Returns all live rows as a changelog with weight 1.
-    pub fn all(&self) -> Result<Vec<RecordBatch>> {
-        let schema = with_weight(self.rows.schema());
-        let weighted = |rows: RecordBatch| -> Result<RecordBatch> {
-            let mut columns = rows.columns().to_vec();
-            columns.push(Arc::new(Int64Array::from(vec![1; rows.num_rows()])) as ArrayRef);
-            Ok(RecordBatch::try_new(Arc::clone(&schema), columns)?)
-        };
-        self.all_rows()?.into_iter().map(weighted).collect()
+    /// Returns the ids of all live rows, each partition in its order.
+    pub fn live_rows(&self) -> Vec<u32> {
+        self.all.iter().flat_map(|partition| &partition.list).copied().collect()
     }
 
     /// Evaluates the partition keys on `rows`.
@@ -224,7 +361,8 @@ impl Partitions {
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let keys = self.key_bytes + self.numbers.len() * size_of::<(Box<[u8]>, usize)>();
-        let lists = self.lists.len() * size_of::<Vec<u32>>() + self.live * size_of::<u32>();
-        self.rows.bytes() + keys + lists + self.hashes.capacity() * size_of::<Hashes>()
+        let lists = self.all.len() * size_of::<Partition>() + self.live * size_of::<u32>();
+        let sort_keys = self.sort_keys.as_ref().map_or(0, Rows::size);
+        self.rows.bytes() + sort_keys + keys + lists + self.hashes.capacity() * size_of::<Hashes>()
     }
 }

@@ -10,9 +10,9 @@ use arrow::{
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
 
-use super::partitions::Partitions;
+use super::{partitions::Partitions, state::State};
 use crate::{
-    evaluate::times::sorted_by_time,
+    evaluate::{sort_order::SortOrder, times::sorted_by_time},
     late_rows::LateRows,
     operator::{
         sub_plan::SubPlan,
@@ -20,7 +20,7 @@ use crate::{
     },
     state::{
         Restored, Snapshot, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
-        local_disk::LocalDisk, progress::Progress, sorted_runs::SortPosition, state_log::StateLog,
+        local_disk::LocalDisk, progress::Progress, sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
@@ -50,14 +50,12 @@ pub struct SettledOver {
     input: SchemaRef,
     held: EventTimeBuffer,
     /// The history: the last `history` emitted rows of each partition.
-    kept: Partitions,
-    log: StateLog,
+    kept: State,
     progress: Progress,
     /// Rows up to this position, ordered by time and then by key hash, have been emitted.
     settled: SortPosition,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
-    key_groups: u16,
     memory: MemoryReservation,
 }
 
@@ -65,45 +63,50 @@ impl SettledOver {
     /// Creates the operator with empty state.
     pub fn new(shape: SettledShape, key_groups: u16, memory: MemoryReservation) -> Result<Self> {
         let SettledShape { functions, keys, time, history, input } = shape;
+        let history = history.unwrap_or(usize::MAX);
+        let mut kept =
+            Partitions::new(keys.clone(), SortOrder::new(Vec::new()), &input, input.fields().len())?;
+        kept.rows_max = history;
         Ok(Self {
             functions,
             time,
-            history: history.unwrap_or(usize::MAX),
-            held: EventTimeBuffer::new(time, keys.clone(), HELD, key_groups),
-            kept: Partitions::new(keys, &input, input.fields().len())?,
-            log: StateLog::new(HISTORY),
+            history,
+            held: EventTimeBuffer::new(time, keys, HELD, key_groups),
+            kept: State::new(kept, HISTORY, Arc::clone(&input), key_groups),
             input,
             progress: Progress::default(),
             settled: SortPosition::end_of(i64::MIN),
             pending_watermark: None,
-            key_groups,
             memory,
         })
     }
 
-    /// Enables spilling of the rows that wait for the watermark. The history stays in memory.
+    /// Enables spilling of the rows that wait for the watermark, and of the history.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
         self.held.keep_on_disk(disk);
+        self.kept.keep_on_disk(disk);
     }
 
     /// Emits the results for `rows` in order of time, and adds the rows to the history.
     fn settle(&mut self, rows: &RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let results = match self.history {
-            0 => self.functions.run(self.functions.plan(), vec![vec![rows.clone()]])?,
-            _ => self.compute_after_history(rows)?,
-        };
+        let mut results = Vec::new();
+        for part in self.kept.split(rows)? {
+            results.extend(match self.history {
+                0 => self.functions.run(self.functions.plan(), vec![vec![part]])?,
+                _ => self.compute_after_history(&part)?,
+            });
+            self.reserve_or_spill()?;
+        }
         let Some(first) = results.first() else { return Ok(()) };
         let results = concat_batches(first.schema_ref(), &results)?;
-        // The results are in the functions' order, which may have more keys than the time.
-        self.remember(&results)?;
         next.rows_in_parts(&sorted_by_time(&results, self.time)?)
     }
 
     fn compute_after_history(&mut self, rows: &RecordBatch) -> Result<Vec<RecordBatch>> {
-        let touched: BTreeSet<usize> = self.kept.intern(rows)?.into_iter().collect();
+        let touched: BTreeSet<usize> = self.kept.load(rows)?.into_iter().collect();
         let before: Vec<u32> =
-            touched.iter().flat_map(|partition| self.kept.list(*partition)).copied().collect();
-        let all = concat_batches(&self.input, [&self.kept.take(&before)?, rows])?;
+            touched.iter().flat_map(|partition| self.kept.partitions.list(*partition)).copied().collect();
+        let all = concat_batches(&self.input, [&self.kept.partitions.take(&before)?, rows])?;
         let mut computed = Vec::new();
         for batch in self.functions.run(self.functions.plan(), vec![vec![all]])? {
             let positions = self.held.order().positions(&batch)?.into_iter().enumerate();
@@ -111,30 +114,18 @@ impl SettledOver {
                 .filter(|(_, position)| *position > self.settled)
                 .map(|(row, _)| row as u32)
                 .collect();
-            computed.push(take_record_batch(&batch, &UInt32Array::from(new))?);
+            let results = take_record_batch(&batch, &UInt32Array::from(new))?;
+            // The results are in the functions' order, which may have more keys than the time.
+            let inputs = results.columns()[..self.input.fields().len()].to_vec();
+            self.kept.change(&RecordBatch::try_new(Arc::clone(&self.input), inputs)?)?;
+            computed.push(results);
         }
         Ok(computed)
     }
 
-    fn remember(&mut self, results: &RecordBatch) -> Result<()> {
-        if self.history == 0 {
-            return Ok(());
-        }
-        let inputs = results.columns()[..self.input.fields().len()].to_vec();
-        let rows = RecordBatch::try_new(Arc::clone(&self.input), inputs)?;
-        self.kept.change(&rows, self.history)?;
-        self.log.push(rows);
-        if self.log.is_long(self.kept.len()) {
-            self.log.clear();
-            for part in self.kept.all_rows()? {
-                self.log.push(part);
-            }
-        }
-        Ok(())
-    }
-
     fn reserve_or_spill(&mut self) -> Result<()> {
-        self.held.fit(&self.memory, self.kept.bytes() + self.log.bytes())
+        let bytes = self.kept.fit(&self.memory)?;
+        self.held.fit(&self.memory, bytes)
     }
 }
 
@@ -189,8 +180,7 @@ impl Operator for SettledOver {
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot { value: Some(encode_value(&self.progress)), ..Snapshot::default() };
         self.held.snapshot(&mut snapshot)?;
-        let kept = &self.kept;
-        self.log.snapshot(&mut snapshot, self.key_groups, |batch| kept.keys_of(batch))?;
+        self.kept.snapshot(&mut snapshot)?;
         Ok(snapshot)
     }
 
@@ -201,15 +191,13 @@ impl Operator for SettledOver {
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
         self.settled = SortPosition::end_of(self.progress.fired_ms);
-        for chunk in restored.chunks {
+        let (held, history): (Vec<_>, Vec<_>) =
+            restored.chunks.into_iter().partition(|chunk| chunk.table == HELD);
+        for chunk in held {
             check_schema(&chunk.rows, &self.input)?;
-            if chunk.table == HELD {
-                self.held.restore(chunk)?;
-                continue;
-            }
-            self.kept.change(&chunk.rows, self.history)?;
-            self.log.restore(chunk);
+            self.held.restore(chunk)?;
         }
+        self.kept.restore(history, &self.memory)?;
         self.reserve_or_spill()
     }
 }

@@ -81,6 +81,12 @@ impl EvictedEntries {
 
     /// Writes entries with distinct keys.
     pub fn put(&mut self, entries: &RecordBatch) -> Result<()> {
+        self.put_or_delete(entries, &vec![false; entries.num_rows()])
+    }
+
+    /// Like [`Self::put`], but deletes the marked keys. Their entries are still logged, so a restore must
+    /// recognise them by their values.
+    pub fn put_or_delete(&mut self, entries: &RecordBatch, is_deleted: &[bool]) -> Result<()> {
         let table = match self.table.take() {
             Some(table) => table,
             None => LsmTable::create(&self.disk, Arc::clone(&self.schema), self.key_columns, false)?,
@@ -88,9 +94,10 @@ impl EvictedEntries {
         let (keys, values) = entries.columns().split_at(self.key_columns);
         self.table.insert(table).put(keys, |rows| {
             let values = take_arrays(values, &UInt32Array::from(rows.to_vec()), None)?;
-            Ok(Updates { values, gone: vec![false; rows.len()] })
+            Ok(Updates { values, gone: rows.iter().map(|row| is_deleted[*row as usize]).collect() })
         })?;
         self.count += entries.num_rows().saturating_sub(self.loaded);
+        self.count = self.count.saturating_sub(is_deleted.iter().filter(|is_deleted| **is_deleted).count());
         self.loaded = self.loaded.saturating_sub(entries.num_rows());
         self.entry_bytes = batch_bytes(entries) / entries.num_rows().max(1);
         self.needs_full_snapshot |= !self.log.is_worth_spilling(self.count);
