@@ -33,7 +33,7 @@ pub struct Node {
 }
 
 /// One path through the automaton.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartialMatch {
     pub state: StateId,
     pub last_node: u32,

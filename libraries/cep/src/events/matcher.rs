@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use super::{
-    builder::AfterMatchSkip,
+    builder::{AfterMatchSkip, Condition},
     compiled::{CompiledPattern, Role, stage_and_role},
     key_state::{KeyState, Node, PartialMatch, path},
     pattern_match::Match,
@@ -18,6 +18,8 @@ const PARTIAL_MATCHES_MAX: usize = 100_000;
 /// Finds the matches of one pattern. One matcher serves any number of keys.
 pub struct Matcher<T> {
     pattern: Arc<CompiledPattern<T>>,
+    /// Whether no condition reads earlier events.
+    is_simple: bool,
     /// Reused for each event.
     meets_simple: Vec<Option<bool>>,
     successors: Vec<PartialMatch>,
@@ -37,7 +39,12 @@ pub struct TooManyPartialMatches;
 impl<T> Matcher<T> {
     /// Creates a matcher, which serves all keys of a subtask.
     pub fn new(pattern: Arc<CompiledPattern<T>>) -> Self {
-        Self { meets_simple: vec![None; pattern.stages.len()], pattern, successors: Vec::new() }
+        let is_simple = pattern
+            .conditions
+            .iter()
+            .flat_map(|stage| stage.when.iter().chain(&stage.until))
+            .all(|condition| matches!(condition, Condition::Simple(_)));
+        Self { meets_simple: vec![None; pattern.stages.len()], pattern, is_simple, successors: Vec::new() }
     }
 
     /// Processes a key's next event. `emit` gets each outcome with the time at which it has become certain.
@@ -52,8 +59,26 @@ impl<T> Matcher<T> {
         self.meets_simple.fill(None);
         self.successors.clear();
         let nodes_before = state.nodes.len();
-        for index in 0..=state.partial.len() {
-            self.follow(state, state.partial.get(index).copied(), &event, time_ms);
+        let mut index = 0;
+        while index <= state.partial.len() {
+            let from = state.partial.get(index).copied();
+            let successors_before = self.successors.len();
+            let complete_before = state.complete.len();
+            self.follow(state, from, &event, time_ms);
+            index += 1;
+            // If the event leaves a partial match as it is, it does so with all that wait at the same place.
+            if self.is_simple
+                && let Some(from) = from
+                && self.successors[successors_before..] == [from]
+                && state.complete.len() == complete_before
+            {
+                let place =
+                    |it: &PartialMatch| (it.state, it.open_stage, state.nodes[it.last_node as usize].stage);
+                let rest = &state.partial[index..];
+                let count = rest.iter().take_while(|other| place(other) == place(&from)).count();
+                self.successors.extend_from_slice(&rest[..count]);
+                index += count;
+            }
             if self.successors.len() + state.complete.len() > PARTIAL_MATCHES_MAX {
                 return Err(TooManyPartialMatches.into());
             }

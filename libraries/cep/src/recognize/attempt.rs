@@ -65,6 +65,7 @@ pub struct Match {
 #[derive(Default)]
 pub struct Attempt {
     pub is_running: bool,
+    pub has_timed_out: bool,
     /// The next row to try.
     pub cursor: RowOffset,
     /// The number of rows before the cursor.
@@ -84,6 +85,7 @@ impl Attempt {
     /// Starts at a row.
     pub fn start(&mut self, search: &Search, row: RowOffset, is_partition_start: bool) {
         (self.is_running, self.cursor, self.rows) = (true, row, 0);
+        self.has_timed_out = false;
         let id = Automaton::initial(is_partition_start);
         let state = &search.automaton.states[id as usize];
         self.best = state.accepts.map(|_| Match { last_run: NO_RUN, end: row, rows: 0 });
@@ -170,6 +172,7 @@ impl Attempt {
 
     /// Decides, because no further row is in time. What was cut short may succeed from a later start.
     pub fn time_out(&mut self) {
+        self.has_timed_out = true;
         self.current.clear();
         self.tried.clear();
     }

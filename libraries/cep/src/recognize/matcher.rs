@@ -5,6 +5,7 @@ use thalweg_library::{Error, Result};
 
 use super::{
     attempt::{Attempt, Search, loop_bits},
+    bounds::Bounds,
     definition::{Definition, Reference, RowsPerMatch, Skip, Variables},
     expression::Expression,
     flink,
@@ -25,6 +26,8 @@ const GUARDED_ROWS_MIN: usize = 256;
 const PREFILTERED_ROWS_MIN: usize = if cfg!(test) { 2 } else { 16 };
 /// This many attempts cost far more than a prefilter that gives up.
 const PREFILTER_BACKOFF: usize = 4096;
+/// A prefilter that stops with starts left would often stop at the same row again, after each of their attempts.
+const STOP_BACKOFF: usize = 16;
 
 /// A clause with its conditions and types.
 pub struct Query<'a> {
@@ -46,6 +49,7 @@ pub struct Query<'a> {
 /// A call may return a deadline: [`Self::advance`] must be called once no row up to that time can come.
 pub struct Matcher {
     search: Search,
+    bounds: Option<Bounds>,
     output: Output,
     skip: Skip,
     kinds: Vec<Kind>,
@@ -84,6 +88,7 @@ impl Matcher {
         let (automaton, possessive) = (Automaton::new(&pattern)?, Variables(possessive));
         let takes_shortest = definition.follows_flink;
         Ok(Self {
+            bounds: Bounds::new(definition, &conditions, columns, time),
             search: Search {
                 loop_bits: loop_bits(&automaton),
                 automaton,
@@ -195,9 +200,7 @@ impl Matcher {
             self.conclude(attempt, partition, key, now)?;
             // An unmatched row is shown with the time at which its own attempt fails.
             if attempt.rows >= PREFILTERED_ROWS_MIN && attempt.best.is_none() && !self.shows_unmatched {
-                progress.backoff = progress.backoff.saturating_sub(1);
-                progress.prefilter =
-                    (progress.backoff == 0).then(|| Prefilter::new(partition.start as usize));
+                self.start_prefilter(&mut progress, partition);
             }
         }
         let Progress { attempt, prefilter, .. } = &mut *progress;
@@ -205,16 +208,32 @@ impl Matcher {
             partition.progress = Some(progress);
         } else {
             attempt.reset();
+            progress.stop_time = None;
             self.spare = Some(progress);
             self.drop_rows(partition);
         }
         Ok(deadline)
     }
 
+    /// Starts a prefilter after a long attempt has failed, unless it has been of no use lately.
+    fn start_prefilter(&self, progress: &mut Progress, partition: &Partition) {
+        let rows = Rows { bytes: &partition.rows, kinds: &self.kinds };
+        let start = partition.start as usize;
+        progress.backoff = progress.backoff.saturating_sub(1);
+        let is_past_stop = start < rows.end() && Some(rows.time(start)) > progress.stop_time;
+        // Bounds may keep all rows within the time limit, as an attempt that has timed out did.
+        let may_use_bounds = self.bounds.is_some() && progress.attempt.has_timed_out && is_past_stop;
+        if progress.backoff == 0 || may_use_bounds {
+            progress.prefilter = Some(Prefilter::new(start, progress.backoff > 0));
+        }
+    }
+
     /// Moves the start past the rows that the prefilter rules out. Returns whether the prefilter waits for more
     /// rows. Otherwise attempts must go on from the start.
     fn skip_starts(&self, progress: &mut Progress, partition: &mut Partition, future: Future) -> bool {
-        let Progress { attempt, prefilter: Some(prefilter), backoff } = progress else { return false };
+        let Progress { attempt, prefilter: Some(prefilter), backoff, stop_time } = progress else {
+            return false;
+        };
         let rows = Rows { bytes: &partition.rows, kinds: &self.kinds };
         let has_ended = matches!(future, Future::End(_));
         let mut step = Step::Continue;
@@ -233,19 +252,34 @@ impl Matcher {
                 partition.start = rows.next(start) as u32;
                 attempt.stop(1);
             } else if step != Step::Continue || start == rows.end() {
-                *backoff = if step == Step::TooManyPartialMatches { PREFILTER_BACKOFF } else { 0 };
+                if prefilter.uses_bounds {
+                    *stop_time = has_row.then(|| rows.time(prefilter.cursor));
+                } else if step == Step::TooManyPartialMatches {
+                    *backoff = PREFILTER_BACKOFF;
+                } else if start < prefilter.cursor {
+                    *backoff = STOP_BACKOFF;
+                }
                 return false;
             } else if has_row && (has_ended || rows.shifted(prefilter.cursor, self.rows_ahead).is_some()) {
-                (step, first_possible) = prefilter.step(&self.search, rows, partition.matches + 1);
+                (step, first_possible) = match &self.bounds {
+                    Some(bounds) if prefilter.uses_bounds => {
+                        prefilter.step_with_bounds(&self.search, bounds, rows)
+                    }
+                    _ => prefilter.step(&self.search, rows, partition.matches + 1),
+                };
             } else if has_ended {
                 first_possible = rows.end();
             } else {
-                partition.needs_end = has_row;
                 self.drop_rows(partition);
                 if partition.start as usize != start {
+                    if prefilter.uses_bounds {
+                        // Attempts show whether partial matches still last until their deadlines.
+                        return false;
+                    }
                     // The registers refer to rows by their offsets.
-                    *prefilter = Prefilter::new(partition.start as usize);
+                    *prefilter = Prefilter::new(partition.start as usize, false);
                 }
+                partition.needs_end = has_row;
                 return true;
             }
         }

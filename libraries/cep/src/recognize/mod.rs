@@ -13,6 +13,7 @@ mod rows;
 mod registers;
 mod expression;
 mod attempt;
+mod bounds;
 mod prefilter;
 mod output;
 mod partition;

@@ -27,8 +27,10 @@ pub struct Partition {
 pub(super) struct Progress {
     pub attempt: Attempt,
     pub prefilter: Option<Prefilter>,
-    /// The long attempts that must fail before the prefilter is tried again.
+    /// The long attempts that must fail before the prefilter is tried again without bounds.
     pub backoff: usize,
+    /// The time of the row at which the prefilter with bounds has stopped. It is not repeated up to there.
+    pub stop_time: Option<i64>,
 }
 
 impl Progress {

@@ -6,19 +6,24 @@
 
 use super::{
     attempt::Search,
+    bounds::Bounds,
     registers::Position,
     rows::{RowOffset, Rows},
 };
 use crate::automaton::{Automaton, StateId};
 
 /// With more partial matches, too few of them are equal for one pass to be cheaper than attempts.
-const PARTIAL_MATCHES_MAX: usize = 64;
+const PARTIAL_MATCHES_MAX: usize = if cfg!(test) { 4 } else { 64 };
+/// Bounds can keep rows that attempts would drop, so they are not used for a larger partition.
+const BOUNDS_BYTES_MAX: usize = 64 << 20;
 
 /// The partial matches from all rows up to a cursor. Checkpoints do not store them.
 #[derive(Default)]
 pub struct Prefilter {
     /// The next row to try. No match ends before it.
     pub cursor: RowOffset,
+    /// Whether it tests [`Bounds`], whose registers all partial matches share.
+    pub uses_bounds: bool,
     /// The state and the earliest starting row of each partial match, in the order of those rows.
     list: Vec<(StateId, RowOffset)>,
     registers: Vec<i64>,
@@ -35,8 +40,8 @@ pub enum Step {
 
 impl Prefilter {
     /// Starts at a row that is not the first of its partition.
-    pub fn new(row: RowOffset) -> Self {
-        Self { cursor: row, ..Self::default() }
+    pub fn new(row: RowOffset, uses_bounds: bool) -> Self {
+        Self { cursor: row, uses_bounds, ..Self::default() }
     }
 
     /// Tries the row at the cursor. Also returns the first row from which a match is still possible.
@@ -74,9 +79,54 @@ impl Prefilter {
                 }
             }
         }
-        self.list.drain(..count);
         self.registers.drain(..count * width);
-        self.cursor = rows.next(row);
+        self.finish_row(count, rows)
+    }
+
+    /// Like [`Self::step`], with one partial match for each state.
+    pub fn step_with_bounds(
+        &mut self,
+        search: &Search,
+        bounds: &Bounds,
+        rows: Rows<'_>,
+    ) -> (Step, RowOffset) {
+        let row = self.cursor;
+        let width = bounds.layout.registers;
+        let states = &search.automaton.states;
+        self.list.push((Automaton::initial(false), row));
+        let count = self.list.len();
+        let stop = (Step::Stop, self.list[0].1);
+        if rows.end() > BOUNDS_BYTES_MAX {
+            return stop;
+        }
+        self.registers.resize(2 * width, 0);
+        let (shared, with_row) = self.registers.split_at_mut(width);
+        for at in 0..count {
+            let (from, start) = self.list[at];
+            for &to in &states[from as usize].next {
+                let state = &states[to as usize];
+                with_row.copy_from_slice(shared);
+                bounds.layout.take(with_row, state.variable, rows, row);
+                let position = Position { rows, current: row, registers: with_row, match_number: 0 };
+                let condition = bounds.conditions[state.variable as usize].as_ref();
+                match condition.map_or(Ok(true), |it| it.holds(&bounds.layout, &position)) {
+                    Ok(false) => continue,
+                    Ok(true) if state.accepts.is_none() && !state.accepts_at_end => {}
+                    _ => return stop,
+                }
+                shared.copy_from_slice(with_row);
+                if self.list[count..].iter().all(|(other, _)| *other != to) {
+                    self.list.push((to, start));
+                }
+            }
+        }
+        if self.list.len() - count > PARTIAL_MATCHES_MAX { stop } else { self.finish_row(count, rows) }
+    }
+
+    /// Drops the `count` partial matches from before the row at the cursor, and moves the cursor.
+    fn finish_row(&mut self, count: usize, rows: Rows<'_>) -> (Step, RowOffset) {
+        self.list.drain(..count);
+        self.cursor = rows.next(self.cursor);
         self.list.first().map_or((Step::Stop, self.cursor), |(_, start)| (Step::Continue, *start))
     }
 

@@ -33,6 +33,7 @@ enum Term {
 #[derive(Debug, Clone)]
 struct Case {
     pattern: Pattern,
+    follows_flink: bool,
     conditions: Vec<Option<Condition>>,
     skip: Skip,
     rows_per_match: RowsPerMatch,
@@ -214,7 +215,7 @@ impl Case {
             variables: NAMES.map(String::from).to_vec(),
             rows_per_match: self.rows_per_match,
             skip: self.skip.clone(),
-            follows_flink: false,
+            follows_flink: self.follows_flink,
             operands,
             outputs: vec![
                 number,
@@ -348,6 +349,7 @@ fn case() -> impl Strategy<Value = Case> {
     (pattern(), conditions, skip, modes, prop::option::weighted(0.3, 1..8_i64), reference(true), rows)
         .prop_map(|(pattern, conditions, skip, rows_per_match, within, measure, rows)| Case {
             pattern,
+            follows_flink: false,
             conditions,
             skip,
             rows_per_match,
@@ -370,11 +372,37 @@ proptest! {
             actual => prop_assert_eq!(actual.ok(), case.expected()),
         }
     }
+
+    /// `WITH UNMATCHED ROWS` has no prefilter.
+    #[test]
+    fn the_prefilter_loses_no_match_under_either_meaning_of_quantifiers(
+        case in case(),
+        text in prop::sample::select(&["A B+ C", "A B*? C", "A+ B+ C", "A B{2,4} C", "A+? B C?"][..]),
+        follows_flink in any::<bool>(),
+        within in 3..12_i64,
+        values in prop::collection::vec(prop::option::weighted(0.98, 0..6_i64), 60),
+    ) {
+        let mut case = Case {
+            pattern: parse(text).unwrap().0,
+            follows_flink,
+            within: Some(within),
+            rows: values.into_iter().zip(0..).collect(),
+            rows_per_match: RowsPerMatch::AllWithUnmatched,
+            ..case
+        };
+        let mut expected = case.actual().ok();
+        if let Some(rows) = &mut expected {
+            rows.retain(|row| row.1.as_deref() != Some("unmatched"));
+        }
+        case.rows_per_match = RowsPerMatch::AllShowEmpty;
+        prop_assert_eq!(case.actual().ok(), expected);
+    }
 }
 
 fn fixed_case(pattern: &str, conditions: [Option<Condition>; 3], values: impl Iterator<Item = i64>) -> Case {
     Case {
         pattern: parse(pattern).unwrap().0,
+        follows_flink: false,
         conditions: conditions.to_vec(),
         skip: Skip::PastLastRow,
         rows_per_match: RowsPerMatch::One,
@@ -426,6 +454,21 @@ fn a_busy_partition_is_not_searched_again_at_each_deadline() {
         let mut case = fixed_case("A+ B", conditions, std::iter::repeat_n(0, 150_000).chain([2]));
         case.rows.iter_mut().zip(0..).for_each(|(row, time)| row.1 = time);
         case.within = Some(50_000);
+        let batches = case.run(false).unwrap();
+        assert_eq!(batches[0].column(0).as_primitive::<Int64Type>().values(), &[100_001]);
+    }
+}
+
+/// Each start has its own `A`, and an attempt from each would take billions of steps.
+#[test]
+fn comparisons_with_the_first_row_are_not_repeated_for_each_start() {
+    let row = Navigation { variables: Variables(1), is_first: false, offset: 0, is_final: false, shift: 0 };
+    let rises = Some(Condition(Term::Of(Reference::Column { column: 0, row }), CURRENT));
+    let mut case = fixed_case("A B*? C", [None, None, rises], (0..150_000).rev().chain([150_000]));
+    case.rows.iter_mut().zip(0..).for_each(|(row, time)| row.1 = time);
+    case.within = Some(50_000);
+    for follows_flink in [false, true] {
+        case.follows_flink = follows_flink;
         let batches = case.run(false).unwrap();
         assert_eq!(batches[0].column(0).as_primitive::<Int64Type>().values(), &[100_001]);
     }
