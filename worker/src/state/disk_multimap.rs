@@ -213,6 +213,11 @@ impl DiskMultimap {
         Ok(())
     }
 
+    /// Deletes the rows and headers whose keys have expired in `parent`, and returns their number.
+    pub fn delete_expired(&mut self, parent: &LsmTable, oldest_ms: i64) -> Result<usize> {
+        self.table.delete_expired(Some(parent), oldest_ms)
+    }
+
     /// Returns a point-in-time view of all rows, as checkpoint chunks of `schema`. Skips rows last updated at
     /// or before `oldest_ms`.
     pub fn all(

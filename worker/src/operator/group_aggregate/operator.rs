@@ -455,8 +455,7 @@ impl Operator for GroupAggregate {
                 self.append_to_log(&self.live_groups())?;
                 self.log.snapshot(&mut snapshot, self.key_groups, |_| Ok(Vec::new()))?;
             } else if let Some(spilled) = &self.spilled {
-                let oldest_ms = self.expiry.as_ref().map(StateTtl::oldest_ms);
-                let all = spilled.table.all(GROUPS, self.key_groups, oldest_ms)?;
+                let all = spilled.table.all(GROUPS, self.key_groups, self.oldest_readable_ms())?;
                 self.log.replace(all, self.live, &mut snapshot);
             }
             for entries in entries_of(&mut self.aggregates) {

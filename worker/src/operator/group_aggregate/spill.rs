@@ -37,13 +37,12 @@ impl GroupAggregate {
     }
 
     /// Enables spilling to `disk`. Returns `false`, and keeps all state in memory, if there are neither keys
-    /// nor entries, if entries have a TTL, or if they or a type cannot be stored.
+    /// nor entries, or if the entries or a type cannot be stored.
     ///
     /// Without keys, the one group stays in memory and only its entries are spilled.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
-        let is_timed = self.expiry.is_some();
         let keys = &self.keys;
-        let can_spill = entries_of(&mut self.aggregates).all(|entries| !is_timed && entries.can_spill(keys));
+        let can_spill = entries_of(&mut self.aggregates).all(|entries| entries.can_spill(keys));
         if self.is_keyless() && !self.has_entries
             || !can_spill
             || !LsmTable::supports(self.state_schema.fields())
@@ -99,10 +98,11 @@ impl GroupAggregate {
             let loaded: Vec<usize> =
                 found.positions.iter().map(|position| new[*position as usize] as usize).collect();
             self.set(&loaded, &found.values)?;
-            if let (Some(expiry), Some(times)) = (&self.expiry, found.values.last()) {
+            if let Some(times) = found.values.last().filter(|_| self.expiry.is_some()) {
                 let times = times.as_primitive::<Int64Type>().values();
                 loaded.iter().zip(times).for_each(|(group, time)| self.changed_ms[*group] = *time);
-                let oldest_ms = expiry.oldest_ms();
+            }
+            if let Some(oldest_ms) = self.oldest_readable_ms() {
                 let old = loaded.iter().filter(|group| self.changed_ms[**group] <= oldest_ms);
                 let old: Vec<u32> = old.map(|group| *group as u32).collect();
                 self.expire(&old)?;
@@ -131,13 +131,37 @@ impl GroupAggregate {
         self.reserve_or_spill()
     }
 
-    /// Clears the expired groups in memory, if a sweep is due.
+    /// Returns the update time up to which a group on disk counts as expired when it is read. A group with
+    /// entries expires only in a sweep, which deletes them too.
+    pub(super) fn oldest_readable_ms(&self) -> Option<i64> {
+        self.expiry.as_ref().filter(|_| !self.has_entries).map(StateTtl::oldest_ms)
+    }
+
+    /// Clears the expired groups, if a sweep is due.
     pub(super) fn sweep_expired(&mut self) -> Result<()> {
         let Some(oldest_ms) = self.expiry.as_mut().and_then(StateTtl::look) else { return Ok(()) };
+        if self.has_entries && self.spilled.is_some() {
+            return self.sweep_disk(oldest_ms);
+        }
         let old =
             self.live_groups().into_iter().filter(|group| self.changed_ms[*group as usize] <= oldest_ms);
         let old: Vec<u32> = old.collect();
         self.expire(&old)
+    }
+
+    /// Deletes expired groups and their entries on disk, since the entries may not fit in memory.
+    fn sweep_disk(&mut self, oldest_ms: i64) -> Result<()> {
+        self.spill()?;
+        self.evict_all_but(&[])?;
+        let Some(spilled) = &mut self.spilled else { return Ok(()) };
+        let mut deleted = spilled.table.delete_expired(None, oldest_ms)?;
+        self.live = self.live.saturating_sub(deleted);
+        for entries in entries_of(&mut self.aggregates) {
+            deleted += entries.delete_expired(&spilled.table, oldest_ms)?;
+        }
+        // The state log lacks these deletions.
+        spilled.needs_full_snapshot |= deleted > 0;
+        Ok(())
     }
 
     /// Clears the state of `groups` without retracting their results.

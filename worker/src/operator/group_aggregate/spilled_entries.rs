@@ -224,6 +224,18 @@ impl Entries {
         Ok(())
     }
 
+    /// Deletes the entries whose groups have expired in `groups`, and returns their number. Requires that all
+    /// groups are evicted.
+    pub fn delete_expired(&mut self, groups: &LsmTable, oldest_ms: i64) -> Result<usize> {
+        let Some(spilled) = &mut self.spilled else { return Ok(0) };
+        if spilled.summaries.delete_expired(Some(groups), oldest_ms)? == 0 {
+            return Ok(0);
+        }
+        let deleted = spilled.rows.delete_expired(groups, oldest_ms)?;
+        self.live = self.live.saturating_sub(deleted);
+        Ok(deleted)
+    }
+
     /// Marks the dirty entries for flushing. Also appends them to the state log, unless the next snapshot is
     /// a full one.
     pub fn log_dirty(&mut self, keys: &KeyTable, needs_full_snapshot: bool) -> Result<()> {

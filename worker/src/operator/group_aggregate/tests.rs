@@ -453,6 +453,29 @@ fn idle_groups_expire() {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+    #[test]
+    fn spilled_entries_expire_like_those_in_memory(batches in batches(), updating in any::<bool>(), checks in 0usize..4) {
+        let dir = tempfile::tempdir().unwrap();
+        let input = schema(&["k", "v"], updating);
+        let make = |spills: bool| {
+            let mut aggregate = all_functions(updating, memory());
+            aggregate.forget_after(StateTtl::by_clock(Duration::from_millis(100), || NOW_MS.get()));
+            if spills {
+                assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
+            }
+            Any::One(Box::new(aggregate))
+        };
+        let mut both = SpillComparison::new([Some(0), None], || make(false), || make(true));
+        for (ops, event) in batches {
+            NOW_MS.set(NOW_MS.get() + 10 * ops.len() as i64);
+            let rows: Vec<(Row, i64)> = ops.into_iter().map(|(key, value, _)| (vec![key, value], 1)).collect();
+            both.rows(Side::Left, &batch(&input, &rows), event, "with a TTL");
+        }
+    }
+}
+
 /// Creates `SUM(v), COUNT(v)` of floats by `k`.
 fn float_sum(updating: bool) -> GroupAggregate {
     let rows = float_schema(&["k", "v"], false);

@@ -1,7 +1,7 @@
 //! A table of Arrow columns in an LSM tree. Keys and values use Arrow's row format, which orders keys by
 //! their bytes and is not stable across builds.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use arrow::{
     array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch, RecordBatchOptions},
@@ -161,6 +161,43 @@ impl LsmTable {
             }
         }
         self.tree.add(writer)
+    }
+
+    /// Deletes the rows that were not updated after `oldest_ms`, and returns their number. With a `parent`,
+    /// whose key is a prefix of this table's, a row has the time of its parent row, and is deleted without one.
+    pub fn delete_expired(&mut self, parent: Option<&Self>, oldest_ms: i64) -> Result<usize> {
+        let all = self.all(0, 1, None)?;
+        let mut deleted = 0;
+        for chunk in all.chunks() {
+            let chunk = chunk?;
+            let columns = &chunk.rows.columns()[..self.layout.keys];
+            let expired = parent.unwrap_or(&*self).expired_rows(columns, oldest_ms)?;
+            if expired.is_empty() {
+                continue;
+            }
+            deleted += expired.len();
+            let keys = self.key_rows(&self.keys, columns)?;
+            let mut writer = self.tree.writer(expired.len())?;
+            for row in expired {
+                writer.push(Entry { key: keys.row(row).data(), value: None })?;
+            }
+            self.tree.add(writer)?;
+        }
+        Ok(deleted)
+    }
+
+    /// Returns the rows of the sorted `columns` that begin with a key which this timed table lacks, or has not
+    /// updated after `oldest_ms`.
+    fn expired_rows(&self, columns: &[ArrayRef], oldest_ms: i64) -> Result<Vec<usize>> {
+        let keys = self.key_rows(&self.keys, &columns[..self.layout.keys])?;
+        let mut distinct = bytes_of(&keys);
+        distinct.dedup();
+        let matches = self.tree.get(&distinct)?;
+        let values = columns_of(&self.values, matches.iter().map(|(.., value)| value))?;
+        let times = values[values.len() - 1].as_primitive::<Int64Type>().values();
+        let live = matches.iter().zip(times).filter(|(_, time)| **time > oldest_ms);
+        let live: HashSet<&[u8]> = live.map(|((position, ..), _)| distinct[position as usize]).collect();
+        Ok((0..keys.num_rows()).filter(|row| !live.contains(keys.row(*row).data())).collect())
     }
 
     /// Returns a snapshot for a checkpoint, which can be read while the table changes. `table` is the
