@@ -93,6 +93,12 @@ pub trait SourceReader: Send {
     /// should then read nothing until [`FetchInterval::next_fetch`].
     fn set_fetch_interval(&mut self, _interval: FetchInterval) {}
 
+    /// Returns whether the idle timeout applies to a split. It must not while the split's rows wait behind those
+    /// of other splits, because they would then be late.
+    fn may_be_idle(&self, _split: u32) -> bool {
+        true
+    }
+
     /// Returns whether the reader has emitted all rows that it knows of. With a fetch interval, the task then
     /// flushes its output, so that these rows do not wait twice.
     fn has_caught_up(&self) -> bool {

@@ -23,7 +23,7 @@ use crate::{
     groups::{self, Input},
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
-    poller::{Fetched, Poller, missing_partition},
+    poller::{Fetched, IdleOffsets, Poller, missing_partition},
     rows::{MalformedRecord, RowDecoder},
     topics,
 };
@@ -57,6 +57,8 @@ struct Split {
     next: i64,
     stop: Option<i64>,
     ended: bool,
+    /// Whether the latest records gave no rows, as aborted or malformed ones do.
+    is_skipping: bool,
 }
 
 impl Split {
@@ -91,6 +93,7 @@ pub struct KafkaReader {
     /// Spawned at the first read, when its interval is known.
     poller: Option<(Poller, mpsc::Sender<Result<Fetched>>)>,
     inputs: BoxStream<'static, Result<Input>>,
+    idle_offsets: IdleOffsets,
     limit: BatchLimit,
     rows: RowDecoder,
     splits: Vec<Split>,
@@ -175,6 +178,7 @@ impl KafkaReader {
             auto_commit: AutoCommit::start(&client, &options, table),
             client,
             options,
+            idle_offsets: IdleOffsets::clone(&poller.idle_offsets),
             poller: Some((poller, sender)),
             inputs: groups::of(responses, rows.schema_loader(), records_max.max(1), limit.clone()),
             limit,
@@ -194,7 +198,7 @@ impl KafkaReader {
         for Range { partition, start, stop } in ranges {
             let number = self.splits.len();
             self.partitions.insert(partition.clone());
-            self.splits.push(Split { partition, next: start, stop, ended: false });
+            self.splits.push(Split { partition, next: start, stop, ended: false, is_skipping: false });
             self.pending.push_back(Pending::Begin(number));
         }
     }
@@ -208,6 +212,7 @@ impl KafkaReader {
                 self.lag = lag;
                 let mut malformed = Vec::new();
                 let batch = self.rows.decode(&records, &mut malformed)?;
+                self.splits[split].is_skipping = batch.num_rows() == 0;
                 self.pending.push_back(match batch.num_rows() {
                     0 => Pending::Advance { split, next },
                     _ => Pending::Rows { split, batch, next },
@@ -289,6 +294,13 @@ impl SourceReader for KafkaReader {
 
     fn has_caught_up(&self) -> bool {
         self.lag == Some(0)
+    }
+
+    fn may_be_idle(&self, split: u32) -> bool {
+        let number = split as usize;
+        self.splits.get(number).is_none_or(|split| {
+            split.is_skipping || self.idle_offsets.lock().get(&number) == Some(&split.next)
+        })
     }
 
     async fn next(&mut self) -> Result<Option<SourceEvent>> {

@@ -12,24 +12,26 @@ use std::{
     sync::Arc,
 };
 
-use futures::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use krafka::{
     __private::{kafka_metadata, protocol::FetchResponse},
     KrafkaError,
     consumer::TopicPartition,
     error::ErrorCode,
 };
+use parking_lot::Mutex;
 use thalweg_connector_core::{
     error::{Error, Result},
     source::{FetchInterval, Subtask},
 };
 use tokio::{
     sync::mpsc,
+    task::JoinSet,
     time::{Instant, sleep, sleep_until},
 };
 
 use self::{
     partition::{Partition, Step},
+    recovery::Retries,
     requests::FetchSettings,
 };
 use crate::{
@@ -49,6 +51,9 @@ pub enum Fetched {
     Logs { logs: Vec<(usize, FetchedLog)>, lag: Option<u64> },
 }
 
+/// The offsets of the partitions whose latest fetch has failed or found no more records, by their numbers.
+pub type IdleOffsets = Arc<Mutex<BTreeMap<usize, i64>>>;
+
 /// Fetches from the brokers and forwards their responses over a channel.
 pub struct Poller {
     client: Client,
@@ -58,14 +63,15 @@ pub struct Poller {
     subtask: Option<Subtask>,
     partitions: Vec<Partition>,
     numbers: HashMap<TopicPartition, usize>,
-    running: FuturesUnordered<BoxFuture<'static, Completed>>,
+    /// Requests share connections with offset commits, so they must go on while the poller waits for the reader.
+    running: JoinSet<Completed>,
     /// The brokers with a fetch under way.
     fetching: BTreeSet<i32>,
     /// The broker that has just returned all its records.
     caught_up: Option<i32>,
     pub interval: Option<FetchInterval>,
-    /// When records last came, or all partitions last answered.
-    healthy_at: Instant,
+    pub idle_offsets: IdleOffsets,
+    retries: Retries,
     /// What the next message will hold.
     logs: Vec<(usize, FetchedLog)>,
 }
@@ -87,11 +93,12 @@ impl Poller {
             options,
             partitions: Vec::new(),
             numbers: HashMap::new(),
-            running: FuturesUnordered::new(),
+            running: JoinSet::new(),
             fetching: BTreeSet::new(),
             caught_up: None,
             interval: None,
-            healthy_at: Instant::now(),
+            idle_offsets: IdleOffsets::default(),
+            retries: Retries::new(Instant::now()),
             logs: Vec::new(),
         };
         poller.add_ranges(ranges);
@@ -119,7 +126,7 @@ impl Poller {
             self.numbers.insert(range.partition.clone(), self.partitions.len());
             self.partitions.push(Partition::new(range));
         }
-        self.healthy_at = Instant::now();
+        self.retries = Retries::new(Instant::now());
         if !unknown.is_empty() {
             self.refresh_metadata(unknown);
         }
@@ -136,11 +143,11 @@ impl Poller {
                 // A send fails only if the reader was dropped, which ends this task.
                 let _ = sender.send(Ok(Fetched::Logs { logs: std::mem::take(&mut self.logs), lag })).await;
                 // After the send, because backpressure is no outage.
-                self.healthy_at = Instant::now();
+                self.retries = Retries::new(Instant::now());
             }
             self.send_requests().await?;
-            let Some(completed) = self.running.next().await else { return Ok(()) };
-            match completed {
+            let Some(completed) = self.running.join_next().await else { return Ok(()) };
+            match completed.map_err(|error| Error::Internal(format!("a request to Kafka failed: {error}")))? {
                 Completed::Fetch { broker, numbers, response } => {
                     self.fetching.remove(&broker);
                     self.release(&numbers);
@@ -190,10 +197,10 @@ impl Poller {
                 Some(Step::Validate { fetched_epoch, leader_epoch }) => {
                     let kafka = self.client.kafka.clone();
                     let id = Arc::clone(&partition.id);
-                    self.running.push(Box::pin(async move {
+                    self.running.spawn(async move {
                         let end = requests::end_of_epoch(&kafka, id, fetched_epoch, leader_epoch).await;
                         Completed::Validation { number, leader_epoch, end }
-                    }));
+                    });
                 }
             }
             partition.is_busy = true;
@@ -218,12 +225,12 @@ impl Poller {
         let due = self.interval.filter(|_| self.caught_up == Some(broker)).map(FetchInterval::next_fetch);
         let kafka = self.client.kafka.clone();
         self.fetching.insert(broker);
-        self.running.push(Box::pin(async move {
+        self.running.spawn(async move {
             if let Some(due) = due {
                 sleep_until(due).await;
             }
             Completed::Fetch { broker, numbers, response: requests::fetch(&kafka, broker, &request).await }
-        }));
+        });
     }
 
     async fn handle_response(&mut self, broker: i32, asked: &[usize], response: FetchResponse) -> Result<()> {
@@ -241,7 +248,13 @@ impl Poller {
                 if answer.records.as_ref().is_some_and(|bytes| !bytes.is_empty()) {
                     first_with_bytes.get_or_insert(number);
                 }
-                let log = self.partitions[number].advance(answer, &self.settings, now);
+                let partition = &mut self.partitions[number];
+                let log = partition.advance(answer, &self.settings, now);
+                if log.is_none() && partition.is_at_end() {
+                    self.idle_offsets.lock().insert(number, partition.next);
+                } else {
+                    self.idle_offsets.lock().remove(&number);
+                }
                 self.logs.extend(log.map(|log| (number, log)));
             }
         }
@@ -252,17 +265,17 @@ impl Poller {
             // A broker never cuts the first entry, so the next fetch would get no further.
             return Err(log::damaged(&self.partitions[number].id, self.partitions[number].next));
         } else if self.partitions.iter().all(|partition| !partition.is_failing) {
-            self.healthy_at = now;
+            self.retries = Retries::new(now);
         }
         Ok(())
     }
 
     fn schedule_discovery(&mut self) {
         if let Some((interval, subtask)) = self.options.discovery_interval.zip(self.subtask) {
-            self.running.push(Box::pin(async move {
+            self.running.spawn(async move {
                 sleep(interval).await;
                 Completed::DiscoveryInterval(subtask)
-            }));
+            });
         }
     }
 

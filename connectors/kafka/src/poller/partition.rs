@@ -65,6 +65,10 @@ impl Partition {
         self.stop.is_some_and(|stop| self.next >= stop)
     }
 
+    pub fn is_at_end(&self) -> bool {
+        self.end.is_none_or(|end| self.next >= end)
+    }
+
     /// Returns the offsets left to fetch, once they are known.
     pub fn lag(&self) -> Option<u64> {
         Some(u64::try_from(self.stop.or(self.end)?.saturating_sub(self.next)).unwrap_or(0))
@@ -110,6 +114,7 @@ impl Partition {
     pub fn seek(&mut self, offset: i64) -> FetchedLog {
         self.next = offset.min(self.stop.unwrap_or(i64::MAX));
         self.fetched_epoch = None;
+        self.is_failing = false;
         FetchedLog::new(Arc::clone(&self.id), self.next..self.next, Bytes::new(), Vec::new())
     }
 }

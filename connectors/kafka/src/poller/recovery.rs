@@ -10,7 +10,7 @@ use krafka::{
     error::ErrorCode,
 };
 use thalweg_connector_core::error::Result;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Completed, Poller};
 use crate::{
@@ -20,6 +20,26 @@ use crate::{
 
 /// How long to retry an error that is not known to pass. A broker that is starting may refuse a valid login.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Decides when to stop retrying.
+pub struct Retries {
+    /// When records last came, or all partitions last answered.
+    healthy_at: Instant,
+    /// The first error since then that is not retriable.
+    refused_at: Option<Instant>,
+}
+
+impl Retries {
+    pub fn new(healthy_at: Instant) -> Self {
+        Self { healthy_at, refused_at: None }
+    }
+
+    fn end_with(&mut self, error: &KrafkaError, api_timeout: Duration, now: Instant) -> bool {
+        let is_refusal = !error.is_retriable() && !is_missing(error);
+        now - self.healthy_at >= api_timeout
+            || is_refusal && now - *self.refused_at.get_or_insert(now) >= REFUSAL_TIMEOUT
+    }
+}
 
 impl Poller {
     /// Handles the error with which a broker has answered for one partition.
@@ -72,13 +92,9 @@ impl Poller {
 
     /// Looks for the partitions' leaders again. Fails if no partition has had records for the API timeout.
     pub(super) async fn retry_or_fail(&mut self, numbers: Vec<usize>, error: KrafkaError) -> Result<()> {
-        let mut limit = self.client.properties.api_timeout();
-        if !error.is_retriable() && !is_missing(&error) {
-            limit = limit.min(REFUSAL_TIMEOUT);
-        }
         if numbers.iter().any(|number| !self.partitions[*number].is_failing) {
             tracing::warn!(%error, "retrying a read from Kafka");
-        } else if self.healthy_at.elapsed() >= limit {
+        } else if self.retries.end_with(&error, self.client.properties.api_timeout(), Instant::now()) {
             if is_missing(&error) {
                 topics::partitions(&self.client, &self.options.topics).await?;
             }
@@ -88,6 +104,7 @@ impl Poller {
         for number in numbers {
             self.partitions[number].is_failing = true;
             self.partitions[number].replica = None;
+            self.idle_offsets.lock().insert(number, self.partitions[number].next);
         }
         Ok(())
     }
@@ -104,7 +121,7 @@ impl Poller {
         }
         let kafka = self.client.kafka.clone();
         let limit = self.client.properties.api_timeout();
-        self.running.push(Box::pin(async move {
+        self.running.spawn(async move {
             if is_repeated {
                 sleep(RETRY_DELAY).await;
             }
@@ -112,6 +129,26 @@ impl Poller {
             // If this fails, so does the next request, which reports it.
             let _ = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
             Completed::MetadataRefresh { numbers }
-        }));
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_login_after_an_outage_is_retried() {
+        let start = Instant::now();
+        let mut retries = Retries::new(start);
+        for (code, seconds, ends) in [
+            (ErrorCode::NetworkException, 20, false),
+            (ErrorCode::SaslAuthenticationFailed, 30, false),
+            (ErrorCode::SaslAuthenticationFailed, 40, true),
+            (ErrorCode::NetworkException, 60, true),
+        ] {
+            let now = start + Duration::from_secs(seconds);
+            assert_eq!(retries.end_with(&KrafkaError::broker(code, ""), Duration::from_secs(60), now), ends);
+        }
     }
 }

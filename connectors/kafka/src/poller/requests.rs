@@ -81,7 +81,6 @@ impl FetchSettings {
 pub async fn fetch(kafka: &Kafka, broker: i32, request: &FetchRequest) -> Result<FetchResponse, KrafkaError> {
     let broker = kafka_metadata(kafka).get_broker_connection(broker).await?;
     let response: FetchResponse = call(&broker, ApiKey::Fetch, 4..=12, request).await?;
-    broker.notify_throttle(response.throttle_time_ms);
     match response.error_code {
         ErrorCode::None => Ok(response),
         code => Err(KrafkaError::broker(code, "Fetch was refused")),

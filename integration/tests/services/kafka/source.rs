@@ -307,3 +307,13 @@ async fn only_a_reader_that_has_caught_up_waits_for_its_fetch_interval() {
     write_numbers(&topics, "gathered", 1, 2..3).await;
     assert!(tokio::time::timeout(Duration::from_millis(200), reader.next()).await.is_err());
 }
+
+#[tokio::test]
+async fn a_partition_whose_records_wait_is_not_idle() {
+    let topics = numbers("waiting", 3, 2).await;
+    write_numbers(&topics, "waiting", 2, 2..4).await;
+    let table = table("waiting", &[("properties.fetch.max.bytes", "1")]);
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
+    take(reader.as_mut(), 1).await.unwrap();
+    assert_eq!([0, 1, 2].map(|split| reader.may_be_idle(split)), [false, false, true]);
+}

@@ -355,9 +355,14 @@ impl SourceInput {
         let Some(timeout) = self.idle_timeout else { return };
         let now = Instant::now();
         for (split, activity) in self.splits.iter_mut().filter(|(_, activity)| !activity.idle) {
-            if activity.last + timeout <= now {
+            if activity.last + timeout > now {
+                continue;
+            }
+            if self.reader.may_be_idle(*split) {
                 activity.idle = true;
                 self.queued.push_back(InputElement::Split(SplitChange::Idle(*split)));
+            } else {
+                activity.last = now;
             }
         }
     }
