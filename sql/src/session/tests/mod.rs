@@ -71,6 +71,10 @@ impl Connectors for StubConnectors {
         table.options.get("path").is_none_or(|path| path != ENDLESS)
     }
 
+    fn legacy_pushdown_columns(&self, _table: &TableDescriptor) -> &'static [&'static str] {
+        &["event_type"]
+    }
+
     fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode, SqlError> {
         Ok(if table.connector() == "cdc" { ChangelogMode::All } else { ChangelogMode::Append })
     }

@@ -418,6 +418,17 @@ async fn an_outer_interval_join_stays_a_regular_join_for_the_state_of_one() {
 }
 
 #[tokio::test]
+async fn state_fits_whether_a_filter_ran_before_or_after_the_watermarks() {
+    let script = "
+        CREATE TABLE marked (event_type INT, num INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+        WITH ('connector' = 'stub', 'path' = '/endless');
+        SELECT MAX(num) FROM TABLE(TUMBLE(TABLE marked, DESCRIPTOR(ts), INTERVAL '1' HOUR))
+        WHERE event_type = 2 GROUP BY window_start, window_end";
+    let released = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {script}")).await;
+    assert!(!needs_legacy_plan(&released, script).await);
+}
+
+#[tokio::test]
 async fn the_integers_of_a_python_table_keep_their_stored_type() {
     let query = "SELECT num, n FROM sales JOIN (VALUES (-1), (2)) AS t (n) ON item = n";
     let widened = edited(query, "-1", "CAST(-1L AS BIGINT)");
