@@ -36,6 +36,13 @@ pub struct Pairs {
     pub groups: ScalarBuffer<u32>,
 }
 
+impl Pairs {
+    /// Returns the values and the groups as the columns of a key.
+    pub fn columns(&self) -> [ArrayRef; 2] {
+        [Arc::clone(&self.values), Arc::new(UInt32Array::new(self.groups.clone(), None))]
+    }
+}
+
 impl Distinct {
     /// Returns `None` for other aggregates, and for values that cannot be keys.
     pub fn of(function: &AggregateFunctionExpr) -> Result<Option<Self>> {
@@ -93,10 +100,14 @@ impl Distinct {
             groups = counted.valid_indices().map(|row| groups[row]).collect();
             values = filter(&values, &counted.into_inner().into())?;
         }
-        let groups = ScalarBuffer::from(groups);
-        let columns = [Arc::clone(&values), Arc::new(UInt32Array::new(groups.clone(), None))];
-        self.pairs.intern(&columns, groups.len())?;
-        Ok(Pairs { values, groups })
+        let pairs = Pairs { values, groups: groups.into() };
+        self.pairs.intern(&pairs.columns(), pairs.groups.len())?;
+        Ok(pairs)
+    }
+
+    /// Returns an empty table for the same aggregate.
+    pub fn new_empty(&self) -> Result<Self> {
+        Self::new(&self.item, self.new_totals())
     }
 
     /// Returns the pairs that have these ids.
@@ -113,7 +124,7 @@ impl Distinct {
     fn take_all(&mut self, emit_to: EmitTo) -> Result<(Pairs, usize)> {
         assert_or_internal_err!(emit_to == EmitTo::All, "a window emits all its groups at once");
         let all = (self.pairs(&Vec::from_iter(0..self.pairs.count() as u32))?, self.group_count);
-        *self = Self::new(&self.item, self.new_totals())?;
+        *self = self.new_empty()?;
         Ok(all)
     }
 }
@@ -164,7 +175,7 @@ impl GroupsAccumulator for Distinct {
         condition: Option<&BooleanArray>,
     ) -> Result<Vec<ArrayRef>> {
         let rows = values[0].len();
-        let mut each = Self::new(&self.item, self.new_totals())?;
+        let mut each = self.new_empty()?;
         each.update_batch(values, &Vec::from_iter(0..rows), condition, rows)?;
         each.state(EmitTo::All)
     }

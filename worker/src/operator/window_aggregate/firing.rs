@@ -29,7 +29,8 @@ impl WindowAggregate {
     /// Computes the window from the previous one, if that is worthwhile and fits into memory.
     fn slide(&mut self, end: i64) -> Result<Option<Results>> {
         if self.sliding.is_none() && self.windows.window_start(end) >= self.slides_from_ms {
-            self.sliding = SlidingWindow::new(&self.kernel, self.windows, self.key_groups)?;
+            let disk = self.spilled.as_ref().map(|spilled| spilled.disk());
+            self.sliding = SlidingWindow::new(&self.kernel, self.windows, self.key_groups, disk)?;
         }
         let Some(mut sliding) = self.sliding.take() else { return Ok(None) };
         let bytes_max = self.sliding_bytes_max();
@@ -51,7 +52,10 @@ impl WindowAggregate {
     /// Frees the sliding window, and makes no other until the panes that did not fit are gone.
     pub(super) fn stop_sliding(&mut self) {
         let operator = self.memory.consumer().name();
-        tracing::info!(operator, "a window does not fit into memory, so each is merged from all its panes");
+        tracing::info!(
+            operator,
+            "the groups of a window do not fit into memory, so it is merged from all its panes"
+        );
         self.sliding = None;
         self.slides_from_ms = self.next_end_ms;
     }

@@ -140,7 +140,7 @@ impl WindowAggregate {
         self.sliding.as_ref().map_or(0, SlidingWindow::bytes)
     }
 
-    /// Resizes the memory reservation. If necessary, it first spills the panes, and then stops sliding.
+    /// Resizes the memory reservation. If necessary, it spills panes, then distinct values, and then stops sliding.
     fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.pane_bytes;
         let sliding_bytes = self.sliding_bytes();
@@ -153,13 +153,17 @@ impl WindowAggregate {
             self.spill_panes(i64::MIN..i64::MAX)?;
             self.merge_some(bytes)?;
         }
-        if sliding_bytes > 0 {
-            if self.memory.try_resize(self.pane_bytes + sliding_bytes).is_ok() {
-                return Ok(());
+        let fits = |this: &Self| {
+            let bytes = this.sliding_bytes();
+            bytes <= this.sliding_bytes_max() && this.memory.try_resize(this.pane_bytes + bytes).is_ok()
+        };
+        if sliding_bytes > 0 && !fits(self) {
+            self.sliding.iter_mut().try_for_each(SlidingWindow::spill)?;
+            if !fits(self) {
+                self.stop_sliding();
             }
-            self.stop_sliding();
         }
-        self.memory.try_resize(self.pane_bytes)
+        self.memory.try_resize(self.pane_bytes + self.sliding_bytes())
     }
 
     /// Spills the panes that start within `times`.
@@ -254,9 +258,6 @@ impl Operator for WindowAggregate {
     }
 
     fn handle_memory_pressure(&mut self) -> Result<()> {
-        if self.sliding_bytes() > self.sliding_bytes_max() {
-            self.stop_sliding();
-        }
         self.reserve_or_spill()
     }
 

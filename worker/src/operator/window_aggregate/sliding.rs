@@ -25,7 +25,7 @@ use super::{
     sliding_distinct::SlidingDistinct,
     table::{InputKind, Results, Table},
 };
-use crate::state::key_table::KeyTable;
+use crate::state::{key_table::KeyTable, local_disk::LocalDisk};
 
 /// Shorter windows are merged faster from their panes.
 const WINDOW_PANES_MIN: i64 = 12;
@@ -53,6 +53,8 @@ pub struct SlidingWindow {
     groups: KeyTable,
     distinct: Vec<DistinctCall>,
     is_mostly_unused: bool,
+    disk: Option<LocalDisk>,
+    has_spilled: bool,
 }
 
 struct DistinctCall {
@@ -65,7 +67,12 @@ struct DistinctCall {
 
 impl SlidingWindow {
     /// Returns `None` if the windows share too little.
-    pub fn new(kernel: &Kernel, windows: Panes, key_groups: u16) -> Result<Option<Self>> {
+    pub fn new(
+        kernel: &Kernel,
+        windows: Panes,
+        key_groups: u16,
+        disk: Option<&LocalDisk>,
+    ) -> Result<Option<Self>> {
         let windows_per_row = windows.windows_per_row();
         if windows_per_row < 2 {
             return Ok(None);
@@ -93,6 +100,8 @@ impl SlidingWindow {
             groups: KeyTable::numbering(Arc::clone(kernel.key_schema()))?,
             distinct,
             is_mostly_unused: false,
+            disk: disk.cloned(),
+            has_spilled: false,
         }))
     }
 
@@ -129,24 +138,60 @@ impl SlidingWindow {
         let fits = self.distinct.is_empty()
             || read(entering, &mut |pane, states| {
                 self.add_distinct(pane, states)?;
+                if self.bytes() > bytes_max {
+                    self.spill()?;
+                }
                 Ok(self.bytes() <= bytes_max)
             })?;
-        if !fits || !self.update_spans(start..end, read, bytes_max)? {
+        if !fits {
             return Ok(None);
         }
-        let Some(table) = self.merge(start..end, read, bytes_max)? else { return Ok(None) };
+        let mut table = self.merge_window(start..end, read, bytes_max)?;
+        if table.is_none() || self.has_spilled {
+            self.spill()?;
+        }
+        if table.is_none() && self.has_spilled {
+            table = self.merge_window(start..end, read, bytes_max)?;
+        }
+        let Some(table) = table else { return Ok(None) };
         let mut results = table.into_results()?;
         if !self.distinct.is_empty() {
             let groups = self.groups.intern(&results.keys, results.rows)?;
             let mut used = results.rows;
             for call in &mut self.distinct {
-                results.aggregates.insert(call.position, call.values.results(end, groups)?);
+                results.aggregates.insert(call.position, call.values.results(groups));
                 used += call.values.live_pairs();
             }
             // Tables that have stopped growing, as at the end of the input, are not worth building anew.
             self.is_mostly_unused = self.entries() > entries_before.max(2 * used + SLACK_ENTRIES);
+            self.expire(start..end, read)?;
         }
         Ok(Some(results))
+    }
+
+    /// Moves the distinct values to disk, if there is one.
+    pub fn spill(&mut self) -> Result<()> {
+        let Some(disk) = &self.disk else { return Ok(()) };
+        self.has_spilled = !self.distinct.is_empty();
+        self.distinct.iter_mut().try_for_each(|call| call.values.spill(disk))
+    }
+
+    /// Retracts the distinct values that no window after `window` contains.
+    fn expire(&mut self, window: Range<i64>, read: &mut ReadPanes<'_>) -> Result<()> {
+        // The values of cumulating windows leave all at once, when this is dropped.
+        let WindowShape::Hop { slide_ms, .. } = self.windows.shape else { return Ok(()) };
+        if !self.has_spilled {
+            return self.distinct.iter_mut().try_for_each(|call| call.values.expire(window.end));
+        }
+        read(window.start..window.start + slide_ms, &mut |_, states| {
+            let groups =
+                self.groups.intern(&states.columns()[..self.merged.pane_column()], states.num_rows())?;
+            for call in &mut self.distinct {
+                call.values.expire_spilled(states.column(call.column), groups, window.end)?;
+            }
+            Ok(true)
+        })?;
+        Ok(())
     }
 
     /// Returns the memory used, in bytes.
@@ -174,23 +219,23 @@ impl SlidingWindow {
         Ok(())
     }
 
-    /// Replaces the spans with those of `window`. Returns whether they fit.
-    fn update_spans(
+    /// Replaces the spans with those of `window`, and merges them. Returns `None` if they do not fit.
+    fn merge_window(
         &mut self,
         window: Range<i64>,
         read: &mut ReadPanes<'_>,
         bytes_max: usize,
-    ) -> Result<bool> {
+    ) -> Result<Option<Table>> {
         self.spans.retain(|start, _| *start >= window.start);
-        for span in spans_of(&self.windows, window) {
+        for span in spans_of(&self.windows, window.clone()) {
             if self.spans.get(&span.start).is_some_and(|(end, _)| *end == span.end) {
                 continue;
             }
-            let Some(table) = self.merge(span.clone(), read, bytes_max)? else { return Ok(false) };
+            let Some(table) = self.merge(span.clone(), read, bytes_max)? else { return Ok(None) };
             self.spans.retain(|start, _| !span.contains(start));
             self.spans.insert(span.start, (span.end, Pane::of(table)));
         }
-        Ok(true)
+        self.merge(window, read, bytes_max)
     }
 
     /// Merges the spans within `times` and the panes between them. Returns `None` if the result does not fit.

@@ -10,6 +10,7 @@ use arrow::{
     datatypes::{DataType, Schema},
 };
 use datafusion::{
+    execution::memory_pool::{MemoryPool, UnboundedMemoryPool},
     functions_aggregate::{count::count_udaf, first_last::last_value_udaf, min_max::max_udaf, sum::sum_udaf},
     logical_expr::Operator::Gt,
     physical_expr::{
@@ -136,7 +137,7 @@ fn a_window_of_720_panes_reads_only_a_few() {
         WindowShape::Cumulate { step_ms: 1, max_size_ms: 720 },
     ] {
         let mut sliding =
-            SlidingWindow::new(&kernel, Panes { shape, offset_ms: 0 }, KEY_GROUPS).unwrap().unwrap();
+            SlidingWindow::new(&kernel, Panes { shape, offset_ms: 0 }, KEY_GROUPS, None).unwrap().unwrap();
         let mut reads = 0;
         let mut read = |mut times: std::ops::Range<i64>, visit: &mut Visit<'_>| {
             reads += times.end - times.start;
@@ -147,6 +148,41 @@ fn a_window_of_720_panes_reads_only_a_few() {
         }
         assert!(reads < 12 * 720, "{reads}");
     }
+}
+
+#[test]
+fn distinct_values_above_memory_give_the_same_results_from_a_few_panes() {
+    const BYTES_MAX: usize = 256 << 10;
+    let kernel = kernel(false);
+    let folder = tempfile::tempdir().unwrap();
+    let pool: Arc<dyn MemoryPool> = Arc::new(UnboundedMemoryPool::default());
+    let disk = LocalDisk::new(folder.path(), &pool, &Arc::default());
+    let states = |start: i64| {
+        let input = rows(&Vec::from_iter((0..300).map(|value| [1, start * 200 + value, 0])));
+        let mut pane = Pane::default();
+        pane.add(&kernel, &kernel.rows(&input).unwrap(), InputKind::Rows).unwrap();
+        pane.freeze(&kernel, start, KEY_GROUPS).unwrap()[0].rows.clone()
+    };
+    let panes = Vec::from_iter((0..70).map(states));
+    let windows = Panes { shape: WindowShape::Hop { slide_ms: 1, size_ms: 50 }, offset_ms: 0 };
+    let results = [usize::MAX, BYTES_MAX].map(|bytes_max| {
+        let mut sliding = SlidingWindow::new(&kernel, windows, KEY_GROUPS, Some(&disk)).unwrap().unwrap();
+        let mut reads = 0;
+        let mut read = |mut times: std::ops::Range<i64>, visit: &mut Visit<'_>| {
+            reads += times.end - times.start;
+            Ok(times.all(|start| visit(start, &panes[start as usize]).unwrap()))
+        };
+        let mut results = Vec::new();
+        for end in 50..70 {
+            results.push(sliding.fire(end, &mut read, bytes_max).unwrap().unwrap().aggregates);
+            // Late values must not expire before their copies in a later pane.
+            sliding.add_late(end - 48, &panes[end as usize - 48]).unwrap();
+        }
+        assert!(reads < 20 * 25, "{reads}");
+        assert_eq!(sliding.bytes() > BYTES_MAX, bytes_max > BYTES_MAX);
+        results
+    });
+    assert_eq!(results[0], results[1]);
 }
 
 #[test]
