@@ -13,6 +13,7 @@ mod store;
 mod runs;
 mod content;
 mod operator;
+mod flush;
 mod restore;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,5 @@
 //! The operator of session windows. It collects rows in runs, flushes those to keyed state, and emits the sessions
 //! that a watermark closes.
-//!
-//! Runs are flushed at a checkpoint, when they fill their buffer, and before one of their sessions may close,
-//! which is about once in a gap.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,12 +22,13 @@ use datafusion::{
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
 use super::{
-    content::{Content, encoded_states, merged},
+    content::{Content, merged},
     encoded_rows::EncodedRows,
+    flush::{Flush, sort_by_end},
     runs::Runs,
     sessions::Sessions,
-    store::{Detached, SessionRows, SessionStore},
-    stored_key::{key_columns, stored_keys},
+    store::{Detached, STEP_KEYS, SessionRows, SessionStore},
+    stored_key::{StoredKey, key_columns, stored_keys},
 };
 use crate::{
     evaluate::times::times,
@@ -45,10 +43,8 @@ use crate::{
     watermark::Watermark,
 };
 
-/// How many keys are loaded at a time.
-pub const STEP_KEYS: usize = 4 << 10;
 /// How many bytes of rows are decoded at a time.
-const STEP_BYTES: usize = 1 << 20;
+pub const STEP_BYTES: usize = 1 << 20;
 
 /// The configuration of a [`SessionWindows`] operator.
 pub struct Shape {
@@ -68,8 +64,13 @@ pub struct Shape {
 pub struct SessionWindows {
     pub(super) shape: Shape,
     pub(super) content: Content,
-    runs: Runs,
-    buffer_memory: MemoryReservation,
+    pub(super) runs: Runs,
+    /// The latest time of all flushed rows.
+    pub(super) last_ms: i64,
+    /// Flushed runs that may close without entering keyed state, in the order of their ends.
+    pub(super) unstored: Detached,
+    pub(super) unstored_bytes: usize,
+    pub(super) buffer_memory: MemoryReservation,
     pub(super) store: SessionStore,
     pub(super) progress: Progress,
     /// The watermark whose sessions are being emitted.
@@ -94,6 +95,9 @@ impl SessionWindows {
             store: SessionStore { state, gap_ms, fields: content.row_fields() },
             shape,
             content,
+            last_ms: i64::MIN,
+            unstored: Detached::new(),
+            unstored_bytes: 0,
             buffer_memory,
             progress: Progress::default(),
             due: None,
@@ -104,6 +108,7 @@ impl SessionWindows {
     /// Drops the rows that join no open session, and whose own would be closed already. That depends on all
     /// earlier rows of their keys, so the times of those go to keyed state first.
     fn without_late_rows(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
+        self.store_unstored()?;
         let gap_ms = self.shape.gap_ms;
         let times = times(batch.column(self.shape.time))?.values();
         let is_behind = |row: usize| times[row].saturating_add(gap_ms) <= self.progress.fired_ms;
@@ -140,78 +145,63 @@ impl SessionWindows {
         Ok(filter_record_batch(batch, &BooleanArray::from(is_kept))?)
     }
 
-    fn reserve_or_flush(&mut self) -> Result<()> {
-        let bytes = self.runs.bytes() + self.content.bytes();
-        if bytes > self.shape.buffer_bytes || self.buffer_memory.try_resize(bytes).is_err() {
-            self.flush()?;
-        }
-        Ok(())
+    fn has_due_runs(&self, until_ms: i64) -> bool {
+        !self.runs.all.is_empty() && self.runs.first_end_ms <= until_ms
     }
 
-    /// Moves all runs to keyed state.
-    fn flush(&mut self) -> Result<()> {
-        let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
-        let Runs { keys, all, .. } = std::mem::replace(&mut self.runs, empty);
-        self.buffer_memory.free();
-        if all.is_empty() {
-            return Ok(());
-        }
-        let mut contents = self.content.take(all.len())?.into_iter();
-        for runs in all.chunks(STEP_KEYS) {
-            let columns = keys.take(&Vec::from_iter(runs.iter().map(|run| run.key)))?;
-            let keys = stored_keys(&columns, runs.len(), self.shape.key_groups)?;
-            self.store.state.load(&keys)?;
-            let mut grown = Vec::new();
-            for ((key, run), rows) in keys.iter().zip(runs).zip(&mut contents) {
-                let added = self.store.add(key, run.first_ms..=run.last_ms, &rows);
-                if added.has_grown && self.content.kernel().is_some() {
-                    grown.push((key, run.first_ms));
-                }
-            }
-            let grown = grown
-                .into_iter()
-                .filter_map(|(key, time_ms)| self.store.detach_grown(key, time_ms))
-                .collect();
-            self.compact(grown)?;
-            self.store.state.fit_memory()?;
-        }
-        Ok(())
+    fn count_due_unstored(&self, until_ms: i64) -> usize {
+        self.unstored
+            .partition_point(|(_, session)| session.last_ms.saturating_add(self.shape.gap_ms) <= until_ms)
     }
 
-    /// Merges the partial aggregates of each session into one, and puts that back.
-    fn compact(&mut self, mut grown: Detached) -> Result<()> {
-        while let Some(kernel) = self.content.kernel().filter(|_| !grown.is_empty()) {
-            let SessionRows { sessions, columns, row_sessions } =
-                self.store.read(&mut grown, STEP_BYTES, false)?;
-            let states =
-                encoded_states(merged(kernel, &columns, &row_sessions, sessions.len())?, sessions.len())?;
-            self.store.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
-            for ((key, session), rows) in sessions.iter().zip(&states) {
-                self.store.add(key, session.first_ms..=session.last_ms, rows);
-            }
-            self.store.state.fit_memory()?;
-        }
-        Ok(())
+    fn has_due_sessions(&self, until_ms: i64) -> bool {
+        !self.closed.is_empty()
+            || self.has_due_runs(until_ms)
+            || self.count_due_unstored(until_ms) > 0
+            || self.store.state.next_timer_ms(TimeDomain::Event).is_some_and(|time_ms| time_ms <= until_ms)
     }
 
-    fn has_due_timers(&self, until_ms: i64) -> bool {
-        self.store.state.next_timer_ms(TimeDomain::Event).is_some_and(|time_ms| time_ms <= until_ms)
+    /// Returns the time of each key's earliest row in the runs, or `i64::MAX`.
+    fn first_run_times(&mut self, keys: &[&StoredKey]) -> Result<Vec<i64>> {
+        if keys.is_empty() || self.runs.all.is_empty() {
+            return Ok(vec![i64::MAX; keys.len()]);
+        }
+        let columns = key_columns(self.runs.keys.schema(), keys.iter().copied())?;
+        let ids = self.runs.key_ids(&columns, keys.len())?;
+        Ok(ids.into_iter().map(|id| self.runs.first_ms(id)).collect())
     }
 
     /// Closes some of the sessions that end at or before `until_ms`.
     fn close_some(&mut self, until_ms: i64) -> Result<()> {
-        let keys = self.store.state.due_keys(TimeDomain::Event, until_ms)?;
-        let mut ids = Vec::new();
-        if !self.runs.all.is_empty() {
-            let columns = key_columns(self.runs.keys.schema(), keys.iter())?;
-            ids = self.runs.key_ids(&columns, keys.len())?;
+        self.close_unstored(until_ms)?;
+        if self.has_due_runs(until_ms) && self.count_due_unstored(until_ms) == 0 {
+            self.flush(Flush::KeepNewSessions)?;
+            self.close_unstored(until_ms)?;
         }
-        for (at, key) in keys.into_iter().enumerate() {
-            let extended_from_ms = ids.get(at).map_or(i64::MAX, |id| self.runs.first_ms(*id));
-            self.store.close(key, until_ms, extended_from_ms, &mut self.closed);
+        if self.count_due_unstored(until_ms) == 0 {
+            let keys = self.store.state.due_keys(TimeDomain::Event, until_ms)?;
+            let run_times = self.first_run_times(&Vec::from_iter(&keys))?;
+            for (key, extended_from_ms) in keys.into_iter().zip(run_times) {
+                self.store.close(key, until_ms, extended_from_ms, &mut self.closed);
+            }
         }
-        self.closed.make_contiguous().sort_by_cached_key(|(_, session)| (session.last_ms, session.first_ms));
+        sort_by_end(&mut self.closed);
         Ok(())
+    }
+
+    /// Closes some due sessions of `unstored`. Those that a run may extend go to keyed state instead.
+    fn close_unstored(&mut self, until_ms: i64) -> Result<()> {
+        let count = self.count_due_unstored(until_ms).min(STEP_KEYS);
+        let due = Vec::from_iter(self.unstored.drain(..count));
+        let run_times = self.first_run_times(&Vec::from_iter(due.iter().map(|(key, _)| key)))?;
+        let mut extended = Vec::new();
+        for ((key, session), run_ms) in due.into_iter().zip(run_times) {
+            match run_ms <= session.last_ms.saturating_add(self.shape.gap_ms) {
+                true => extended.push((key, session)),
+                false => self.closed.push_back((key, session)),
+            }
+        }
+        self.store.add_sessions(&extended)
     }
 
     /// Returns the output of the first closed sessions.
@@ -262,6 +252,8 @@ impl Operator for SessionWindows {
             None => {}
         }
         if batch.num_rows() > 0 {
+            let is_ordered = self.content.kernel().is_none_or(|kernel| kernel.depends_on_order());
+            self.runs.earlier_last_ms = is_ordered.then_some(self.last_ms);
             let keys = self.runs.key_ids(&self.content.keys(&batch)?, batch.num_rows())?;
             let rows = keys.into_iter().zip(times(batch.column(time))?.values());
             let runs = Vec::from_iter(rows.map(|(key, time_ms)| self.runs.add(key, *time_ms)));
@@ -271,9 +263,6 @@ impl Operator for SessionWindows {
     }
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        if self.runs.first_end_ms <= watermark.0 {
-            self.flush()?;
-        }
         self.due = Some(watermark);
         self.emit_more(next)
     }
@@ -284,8 +273,7 @@ impl Operator for SessionWindows {
 
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.due else { return Ok(()) };
-        let is_pending = |this: &Self| !this.closed.is_empty() || this.has_due_timers(watermark.0);
-        if is_pending(self) {
+        if self.has_due_sessions(watermark.0) {
             if self.closed.is_empty() {
                 self.close_some(watermark.0)?;
             }
@@ -297,7 +285,7 @@ impl Operator for SessionWindows {
             if self.closed.is_empty() {
                 self.reserve_or_flush()?;
             }
-            if is_pending(self) {
+            if self.has_due_sessions(watermark.0) {
                 return Ok(());
             }
         }
@@ -323,7 +311,7 @@ impl Operator for SessionWindows {
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
-        self.flush()?;
+        self.flush(Flush::All)?;
         Ok(Snapshot { value: Some(self.stored_value()?), ..self.store.state.snapshot()? })
     }
 

@@ -16,7 +16,8 @@ use datafusion::error::Result;
 
 use super::{
     encoded_rows::{EncodedRows, encode},
-    operator::{STEP_KEYS, SessionWindows},
+    operator::SessionWindows,
+    store::STEP_KEYS,
     stored_key::stored_keys,
 };
 use crate::state::{Restored, check_schema, decode_value, encode_value, progress::Progress};
@@ -24,17 +25,19 @@ use crate::state::{Restored, check_schema, decode_value, encode_value, progress:
 const ROWS_TABLE: u16 = 1;
 
 impl SessionWindows {
-    /// Returns the progress, followed by the schema, because encoded rows do not show their types.
+    /// Returns the progress, the latest time and the schema, because encoded rows do not show their types.
     pub(super) fn stored_value(&self) -> Result<Bytes> {
         let schema = StreamWriter::try_new(Vec::new(), self.content.state_schema())?.into_inner()?;
-        Ok(encode_value(&(&self.progress, schema)))
+        Ok(encode_value(&(&self.progress, self.last_ms, schema)))
     }
 
     pub(super) fn restore_any_layout(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
         // The values of earlier releases end after the progress.
-        for (_, schema) in restored.values.iter().flat_map(|value| decode_value::<(Progress, Vec<u8>)>(value))
+        for (_, last_ms, schema) in
+            restored.values.iter().flat_map(|value| decode_value::<(Progress, i64, Vec<u8>)>(value))
         {
+            self.last_ms = self.last_ms.max(last_ms);
             let stored = RecordBatch::new_empty(StreamReader::try_new(&schema[..], None)?.schema());
             check_schema(&stored, self.content.state_schema())?;
         }
@@ -68,6 +71,7 @@ impl SessionWindows {
         let first = rows.column(width).as_primitive::<Int64Type>();
         let last = rows.column(width + 1).as_primitive::<Int64Type>();
         for (row, key) in keys.iter().enumerate() {
+            self.last_ms = self.last_ms.max(last.value(row));
             self.store.add(key, first.value(row)..=last.value(row), &EncodedRows::default());
         }
         self.store.state.fit_memory()

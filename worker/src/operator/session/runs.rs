@@ -19,12 +19,18 @@ pub struct Runs {
     pub all: Vec<Run>,
     /// No session that has one of these runs ends earlier.
     pub first_end_ms: i64,
+    /// If the order of rows matters: no row before these runs has a later time.
+    pub earlier_last_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy)]
 struct KeyRuns {
     newest: u32,
+    /// Whether each run starts more than a gap after all earlier ones.
+    are_separate: bool,
     first_ms: i64,
+    /// The latest time of the runs before the newest.
+    older_last_ms: i64,
 }
 
 /// The key's id and the times of a run.
@@ -39,13 +45,22 @@ pub struct Run {
 impl Runs {
     pub fn new(keys: &SchemaRef, gap_ms: i64) -> Result<Self> {
         let keys = KeyTable::new(Arc::clone(keys))?;
-        Ok(Self { gap_ms, keys, by_key: Vec::new(), all: Vec::new(), first_end_ms: i64::MAX })
+        Ok(Self {
+            gap_ms,
+            keys,
+            by_key: Vec::new(),
+            all: Vec::new(),
+            first_end_ms: i64::MAX,
+            earlier_last_ms: None,
+        })
     }
 
     /// Returns the id of each row's key.
     pub fn key_ids(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let ids = self.keys.intern(keys, rows)?.to_vec();
-        self.by_key.resize(self.keys.count(), KeyRuns { newest: NO_RUN, first_ms: i64::MAX });
+        let no_runs =
+            KeyRuns { newest: NO_RUN, are_separate: true, first_ms: i64::MAX, older_last_ms: i64::MIN };
+        self.by_key.resize(self.keys.count(), no_runs);
         Ok(ids)
     }
 
@@ -54,20 +69,35 @@ impl Runs {
     pub fn add(&mut self, key: usize, time_ms: i64) -> usize {
         let runs = &mut self.by_key[key];
         runs.first_ms = runs.first_ms.min(time_ms);
+        let extends = |run: &Run| {
+            let end_ms = run.last_ms.saturating_add(self.gap_ms);
+            match self.earlier_last_ms {
+                None => run.first_ms <= time_ms.saturating_add(self.gap_ms) && time_ms <= end_ms,
+                // A row that may merge two sessions starts a run, so that it follows the rows of both.
+                Some(last_ms) if last_ms.max(runs.older_last_ms) > end_ms => {
+                    (run.first_ms..=run.last_ms).contains(&time_ms)
+                }
+                Some(_) => (run.first_ms..=end_ms).contains(&time_ms),
+            }
+        };
         match self.all.get_mut(runs.newest as usize) {
-            Some(run)
-                if run.first_ms <= time_ms.saturating_add(self.gap_ms)
-                    && time_ms <= run.last_ms.saturating_add(self.gap_ms) =>
-            {
+            Some(run) if extends(run) => {
                 run.first_ms = run.first_ms.min(time_ms);
                 run.last_ms = run.last_ms.max(time_ms);
             }
-            _ => {
+            newest => {
+                runs.older_last_ms = runs.older_last_ms.max(newest.map_or(i64::MIN, |run| run.last_ms));
                 let previous = std::mem::replace(&mut runs.newest, self.all.len() as u32);
                 self.all.push(Run { key: key as u32, previous, first_ms: time_ms, last_ms: time_ms });
             }
         }
+        runs.are_separate &= runs.older_last_ms.saturating_add(self.gap_ms) < time_ms;
         runs.newest as usize
+    }
+
+    /// Returns whether the key's runs are in the order of their times, and more than a gap apart.
+    pub fn are_separate(&self, key: u32) -> bool {
+        self.by_key[key as usize].are_separate
     }
 
     /// Returns the time of the key's earliest row, or `i64::MAX`.

@@ -17,7 +17,7 @@ use crate::state::heap::heap_bytes;
 
 const VERSION: u8 = 1;
 /// More bytes of rows move to pages.
-const UNPAGED_BYTES_MAX: usize = 4 << 10;
+pub const UNPAGED_BYTES_MAX: usize = 4 << 10;
 /// A page ends with the row that reaches this size.
 const PAGE_BYTES: usize = 64 << 10;
 
@@ -46,6 +46,11 @@ pub struct Session {
 }
 
 impl Session {
+    /// Creates a session that is not in keyed state.
+    pub fn new(first_ms: i64, last_ms: i64, rows: EncodedRows) -> Self {
+        Self { first_ms, last_ms, rows, ..Self::default() }
+    }
+
     /// Returns the size of all rows.
     pub fn bytes(&self) -> usize {
         self.rows.bytes().len() + self.pages.iter().map(|(_, bytes)| bytes).sum::<usize>()

@@ -12,6 +12,8 @@ use super::{
 };
 use crate::state::keyed::{KeyedState, TimeDomain, Timers};
 
+/// How many keys are loaded at a time.
+pub const STEP_KEYS: usize = 4 << 10;
 /// Partial aggregates are merged when they have grown to this multiple of their last merged size.
 const GROWTH_MAX: usize = 6;
 
@@ -56,6 +58,18 @@ impl SessionStore {
             self.state.update(page_key(key, id), |_, value, _| *value = page);
         }
         added
+    }
+
+    /// Loads the keys of sessions that have no pages, and adds the sessions.
+    pub fn add_sessions(&mut self, sessions: &[(StoredKey, Session)]) -> Result<()> {
+        for sessions in sessions.chunks(STEP_KEYS) {
+            self.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
+            for (key, session) in sessions {
+                self.add(key, session.first_ms..=session.last_ms, &session.rows);
+            }
+            self.state.fit_memory()?;
+        }
+        Ok(())
     }
 
     /// Returns whether the key has a session [near](Sessions::near) `time_ms`.

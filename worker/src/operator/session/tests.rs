@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::{
-    array::RecordBatch,
-    datatypes::{DataType, Field, Schema},
+    array::{AsArray as _, RecordBatch},
+    datatypes::{DataType, Field, Int64Type, Schema},
 };
 use datafusion::{
     functions_aggregate::{count::count_udaf, sum::sum_udaf},
@@ -22,7 +22,7 @@ use super::{Content, SessionWindows, Shape};
 use crate::{
     operator::{
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
-        traits::{Next, Side},
+        traits::{Next, Operator as _, Side},
         window_aggregate::Kernel,
     },
     state::{
@@ -125,6 +125,43 @@ fn sessions_delay_the_watermark_by_a_millisecond() {
         let out = sessions.watermark(Watermark(7));
         assert!(matches!(out[..], [crate::operator::Element::Watermark(Watermark(6))]));
     }
+}
+
+#[test]
+fn merged_sessions_have_the_rows_of_the_older_one_first_and_the_merging_row_last() {
+    for times in [[0, 20, 1, 10], [20, 0, 19, 10]] {
+        let mut sessions = assign(None);
+        let rows = Vec::from_iter((0..).zip(times).map(|(value, time)| [1, value, time]));
+        sessions.rows(Side::Left, batch(&schema(&["k", "v"], "t"), &rows));
+        let out = sessions.watermark(Watermark::END);
+        let crate::operator::Element::Rows(rows) = &out[0] else { unreachable!() };
+        assert_eq!(rows.column(1).as_primitive::<Int64Type>().values()[..], [0, 2, 1, 3]);
+    }
+}
+
+#[test]
+fn sessions_of_one_row_do_not_enter_keyed_state() {
+    let rows = schema(&["k", "v"], "t");
+    let output = Vec::from_iter((0..3).map(OutputColumn::Aggregate));
+    let shape = Shape {
+        gap_ms: GAP_MS,
+        time: 2,
+        output,
+        schema: rows.clone(),
+        key_groups: KEY_GROUPS,
+        buffer_bytes: usize::MAX,
+    };
+    let mut sessions =
+        SessionWindows::new(shape, Content::rows(rows.clone(), vec![0]), None, memory()).unwrap();
+    let mut out = Vec::new();
+    for time in 0..100 {
+        sessions
+            .process_batch(batch(&rows, &[[time % 15, 1, time]]), &mut Next::new(&mut [], &mut out))
+            .unwrap();
+        sessions.handle_watermark(Watermark(time), &mut Next::new(&mut [], &mut out)).unwrap();
+        assert_eq!(sessions.store.state.key_count(), 0);
+    }
+    assert_eq!(rows_of(&out).len(), 90);
 }
 
 #[test]

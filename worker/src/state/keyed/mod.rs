@@ -13,6 +13,7 @@ mod timers;
 mod entry;
 mod timer_queue;
 mod state;
+mod lookup;
 mod storage;
 
 pub use entry::Key;
