@@ -51,6 +51,18 @@ impl BatchLimit {
             Some((start as u64, batch.slice(0, end - start)))
         })
     }
+
+    /// Returns the parts of a batch, each with the key of its last row. `keys` has one for each row.
+    pub fn keyed_parts<K: Clone + Send>(
+        &self,
+        batch: RecordBatch,
+        keys: Vec<K>,
+    ) -> impl Iterator<Item = (RecordBatch, K)> + Send + use<K> {
+        self.parts(batch, 0).filter(|(_, part)| part.num_rows() > 0).map(move |(offset, part)| {
+            let key = keys[offset as usize + part.num_rows() - 1].clone();
+            (part, key)
+        })
+    }
 }
 
 #[cfg(test)]
@@ -61,6 +73,15 @@ mod tests {
 
     fn batch(rows: std::ops::Range<i64>) -> RecordBatch {
         RecordBatch::try_from_iter([("n", Arc::new(Int64Array::from_iter_values(rows)) as ArrayRef)]).unwrap()
+    }
+
+    #[test]
+    fn each_part_has_the_key_of_its_last_row() {
+        let limit = BatchLimit::default();
+        limit.set(70);
+        let parts = |rows: i64| Vec::from_iter(limit.keyed_parts(batch(0..rows), Vec::from_iter(0..rows)));
+        assert_eq!(parts(100), [(batch(0..70), 69), (batch(70..100), 99)]);
+        assert!(parts(0).is_empty());
     }
 
     #[test]

@@ -3,10 +3,13 @@
 //! A split's position is the ranges of keys that are left. A restored job takes its splits from the checkpoint
 //! and not from its plan, so it repeats no row and skips none, even if rows or regions have changed.
 
+use arrow::array::RecordBatch;
 use async_trait::async_trait;
+use bytes::Bytes;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use thalweg_connector_core::{
     Environment,
+    batch_limit::BatchLimit,
     error::Result,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
@@ -15,7 +18,7 @@ use thalweg_hbase_client::{KeyRange, cell::ROW_BYTES_MAX};
 
 use crate::{
     key_ranges,
-    scan::{self, Page, Scan},
+    scan::{self, Scan},
 };
 
 /// Reads one subtask's splits, one after another.
@@ -25,7 +28,8 @@ pub struct RangeReader {
     splits: Vec<(String, Vec<KeyRange>)>,
     announced: usize,
     current: usize,
-    pages: Option<BoxStream<'static, Result<Page>>>,
+    limit: BatchLimit,
+    batches: Option<BoxStream<'static, Result<(RecordBatch, Bytes)>>>,
 }
 
 impl RangeReader {
@@ -43,7 +47,8 @@ impl RangeReader {
             splits: splits.collect::<Result<_>>()?,
             announced: 0,
             current: 0,
-            pages: None,
+            limit: BatchLimit::default(),
+            batches: None,
         })
     }
 }
@@ -59,14 +64,18 @@ impl SourceReader for RangeReader {
         }
         let split = self.current as u32;
         let Some((_, unread)) = self.splits.get_mut(self.current) else { return Ok(None) };
-        let pages = self.pages.get_or_insert_with(|| self.scan.pages(unread));
-        if let Some(Page { batch, last_row }) = pages.try_next().await? {
+        let batches = self.batches.get_or_insert_with(|| self.scan.keyed_batches(unread, self.limit.clone()));
+        if let Some((batch, last_row)) = batches.try_next().await? {
             *unread = ranges_after(unread, &last_row);
             return Ok(Some(SourceEvent::Rows { split, batch }));
         }
-        (*unread, self.pages) = (Vec::new(), None);
+        (*unread, self.batches) = (Vec::new(), None);
         self.current += 1;
         Ok(Some(SourceEvent::End { split }))
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

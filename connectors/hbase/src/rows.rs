@@ -33,6 +33,8 @@ pub struct RowDecoder {
     /// The indices of the columns that are NOT NULL.
     required: Vec<usize>,
     pub copy_check: Option<CopyCheck>,
+    /// If set, collects the key of each decoded row.
+    pub row_keys: Option<Vec<Bytes>>,
 }
 
 struct Column {
@@ -91,7 +93,16 @@ impl RowDecoder {
         let keys = schema.index_of(shape.key.name()).ok().map(|_| decoder(&shape.key));
         let key = Arc::clone(&shape.key);
         (
-            Self { table: table.clone(), schema, key, keys, columns, required, copy_check: None },
+            Self {
+                table: table.clone(),
+                schema,
+                key,
+                keys,
+                columns,
+                required,
+                copy_check: None,
+                row_keys: None,
+            },
             Selection::new(&families),
         )
     }
@@ -110,6 +121,9 @@ impl RowDecoder {
                 if row != Some(cell.row) {
                     self.end_row(row, rows)?;
                     (row, rows, next_column) = (Some(cell.row), rows + 1, 0);
+                    if let Some(keys) = &mut self.row_keys {
+                        keys.push(block.slice_ref(cell.row));
+                    }
                 }
                 let name = (cell.family, cell.qualifier);
                 let found = match self.columns.get(next_column) {

@@ -15,6 +15,7 @@ use futures::{
 use prost::Message;
 use thalweg_connector_core::{
     Environment,
+    batch_limit::BatchLimit,
     error::{Error, Result},
     guarantees::LossPolicy,
     source::OpenScan,
@@ -85,7 +86,8 @@ pub fn open(env: &Environment, request: &OpenScan<'_>) -> Result<SendableRecordB
     let batch_rows = request.context.session_config().batch_size();
     let scan = Scan::new(env, request.scan, request.schema.clone(), batch_rows)?;
     Ok(read_splits(request, move |split| {
-        let pages = decoded(&split.descriptor).map(|ranges| scan.pages(&ranges).map_ok(|page| page.batch));
+        let pages =
+            decoded(&split.descriptor).map(|ranges| scan.pages(&ranges, false).map_ok(|page| page.batch));
         stream::iter([pages]).try_flatten()
     }))
 }
@@ -101,10 +103,10 @@ pub struct Scan {
     batch_rows: usize,
 }
 
-/// The rows of one response, and the key of the last row.
-pub struct Page {
-    pub batch: RecordBatch,
-    pub last_row: Bytes,
+/// The rows of one response, and their keys if those were asked for.
+struct Page {
+    batch: RecordBatch,
+    row_keys: Vec<Bytes>,
 }
 
 impl Scan {
@@ -120,11 +122,23 @@ impl Scan {
         Ok(Self { table, shape, copy_check, schema, read_fields, limit, batch_rows: batch_rows.min(limit) })
     }
 
+    /// Reads one split of a stream, in batches within `limit`, each with the key of its last row.
+    pub fn keyed_batches(
+        &self,
+        ranges: &[KeyRange],
+        limit: BatchLimit,
+    ) -> BoxStream<'static, Result<(RecordBatch, Bytes)>> {
+        let parts =
+            move |page: Page| stream::iter(limit.keyed_parts(page.batch, page.row_keys).map(Ok::<_, Error>));
+        self.pages(ranges, true).map_ok(parts).try_flatten().boxed()
+    }
+
     /// Reads the ranges of one split, in the order of their keys.
-    pub fn pages(&self, ranges: &[KeyRange]) -> BoxStream<'static, Result<Page>> {
+    fn pages(&self, ranges: &[KeyRange], needs_keys: bool) -> BoxStream<'static, Result<Page>> {
         let (mut decoder, selection) =
             RowDecoder::new(&self.table, &self.shape, self.schema.clone(), &self.read_fields);
         decoder.copy_check = self.copy_check.clone();
+        decoder.row_keys = needs_keys.then(Vec::new);
         let selection = if self.copy_check.is_some() { Selection::default() } else { selection };
         let scanner = Scanner::new(self.table.client.clone(), &selection, ranges, self.batch_rows);
         let reader = SplitReader { table: self.table.clone(), scanner, decoder, rows_left: self.limit };
@@ -148,6 +162,7 @@ impl SplitReader {
         let Some(blocks) = blocks else { return Ok(None) };
         let batch = self.decoder.decode(&blocks)?;
         self.rows_left = self.rows_left.saturating_sub(batch.num_rows());
-        Ok(Some((Page { batch, last_row: self.scanner.last_row().clone() }, self)))
+        let row_keys = self.decoder.row_keys.as_mut().map(std::mem::take).unwrap_or_default();
+        Ok(Some((Page { batch, row_keys }, self)))
     }
 }

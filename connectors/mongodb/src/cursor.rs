@@ -15,7 +15,10 @@ use mongodb::{
     options::FindOptions,
     raw_batch_cursor::{RawBatch, RawBatchCursor},
 };
-use thalweg_connector_core::error::Result;
+use thalweg_connector_core::{
+    batch_limit::BatchLimit,
+    error::{Error, Result},
+};
 
 use crate::{
     collection::{Collection, malformed},
@@ -105,6 +108,8 @@ pub struct Cursor {
     /// The options of `find`, which the caller may adjust before the first batch.
     pub options: FindOptions,
     open: Option<RawBatchCursor>,
+    /// If set, collects the `_id` of each decoded document.
+    ids: Option<Vec<Bson>>,
 }
 
 impl Cursor {
@@ -121,14 +126,26 @@ impl Cursor {
         }
         options.no_cursor_timeout = query.keeps_idle_cursor.then_some(true);
         let (collection, query, schema) = (Arc::clone(collection), Arc::clone(query), Arc::clone(schema));
-        Self { collection, query, schema, range, options, open: None }
+        Self { collection, query, schema, range, options, open: None, ids: None }
     }
 
-    /// Returns the batches, none of them empty, each with the range that is left behind it.
-    pub fn batches(self) -> impl Stream<Item = Result<(RecordBatch, IdRange)>> + Send + 'static {
+    /// Returns batches within `limit`, each with the `_id` of its last document.
+    pub fn keyed_batches(
+        mut self,
+        limit: BatchLimit,
+    ) -> impl Stream<Item = Result<(RecordBatch, Bson)>> + Send + 'static {
+        self.ids = Some(Vec::new());
+        self.batches()
+            .map_ok(move |(batch, ids)| stream::iter(limit.keyed_parts(batch, ids).map(Ok::<_, Error>)))
+            .try_flatten()
+    }
+
+    /// Returns the batches, none of them empty, each with its `_id`s if those are collected.
+    pub fn batches(self) -> impl Stream<Item = Result<(RecordBatch, Vec<Bson>)>> + Send + 'static {
         stream::try_unfold(self, |mut cursor| async move {
             let batch = cursor.next().await?;
-            Ok(batch.map(|batch| ((batch, cursor.range.clone()), cursor)))
+            let ids = cursor.ids.as_mut().map(std::mem::take).unwrap_or_default();
+            Ok(batch.map(|batch| ((batch, ids), cursor)))
         })
     }
 
@@ -204,11 +221,18 @@ impl Cursor {
         }
         self.collection.check_loss(self.schema.fields(), &documents)?;
         if self.query.is_ordered {
-            let id = last.get("_id").map_err(malformed)?.ok_or_else(|| malformed("no `_id`"))?;
-            self.range.after = Some(id.try_into().map_err(malformed)?);
+            self.range.after = Some(id_of(last)?);
+        }
+        if let Some(ids) = &mut self.ids {
+            *ids = documents.iter().copied().map(id_of).collect::<Result<_>>()?;
         }
         decoder.finish().map(Some)
     }
+}
+
+fn id_of(document: &RawDocument) -> Result<Bson> {
+    let id = document.get("_id").map_err(malformed)?.ok_or_else(|| malformed("no `_id`"))?;
+    Bson::try_from(id).map_err(malformed)
 }
 
 /// Returns `None` if a name would be taken for a path or an operator. Whole documents are then fetched.

@@ -8,8 +8,10 @@ use std::sync::Arc;
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use async_trait::async_trait;
+use bson::Bson;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use thalweg_connector_core::{
+    batch_limit::BatchLimit,
     error::{Error, Result},
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
@@ -30,7 +32,8 @@ pub struct RangeReader {
     splits: Vec<(String, Option<IdRange>)>,
     announced: usize,
     current: usize,
-    batches: Option<BoxStream<'static, Result<(RecordBatch, IdRange)>>>,
+    limit: BatchLimit,
+    batches: Option<BoxStream<'static, Result<(RecordBatch, Bson)>>>,
 }
 
 impl RangeReader {
@@ -53,6 +56,7 @@ impl RangeReader {
             splits,
             announced: 0,
             current: 0,
+            limit: BatchLimit::default(),
             batches: None,
         })
     }
@@ -83,16 +87,20 @@ impl SourceReader for RangeReader {
             let batches = self.batches.get_or_insert_with(|| {
                 let mut cursor = Cursor::new(&self.collection, &self.query, range.clone(), &self.schema);
                 cursor.options.batch_size = Some(self.batch_rows);
-                cursor.batches().boxed()
+                cursor.keyed_batches(self.limit.clone()).boxed()
             });
-            if let Some((batch, rest)) = batches.try_next().await? {
-                *range = rest;
+            if let Some((batch, last_id)) = batches.try_next().await? {
+                range.after = Some(last_id);
                 return Ok(Some(SourceEvent::Rows { split, batch }));
             }
         }
         (*left, self.batches) = (None, None);
         self.current += 1;
         Ok(Some(SourceEvent::End { split }))
+    }
+
+    fn limit_batch_rows(&mut self, rows: usize) {
+        self.limit.set(rows);
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

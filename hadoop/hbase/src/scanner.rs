@@ -57,11 +57,6 @@ impl Scanner {
         }
     }
 
-    /// Returns the key of the last row that [`next`](Self::next) has returned. It is empty before the first.
-    pub fn last_row(&self) -> &Bytes {
-        &self.last_row
-    }
-
     /// Returns the next rows in order, as cell blocks. A row may continue from one of the blocks into the next.
     pub async fn next(&mut self) -> Result<Option<Vec<Bytes>>> {
         let mut retry = Retry::default();

@@ -14,6 +14,7 @@ mod coordinator;
 mod producer;
 mod written_metadata;
 mod records;
+mod slow_start;
 mod plain;
 mod probing;
 mod transactions;

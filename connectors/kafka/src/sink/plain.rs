@@ -11,6 +11,7 @@ use thalweg_graph::{CheckpointId, table::Committable};
 use super::{
     producer::{Partitioner, Producer},
     records::RecordEncoder,
+    slow_start::SlowStart,
 };
 
 /// Writes without transactions, so rows are visible as soon as the broker has them.
@@ -20,6 +21,7 @@ pub struct PlainWriter {
     pub partitioner: Partitioner,
     /// Whether a checkpoint waits for acknowledgements. If not, a failure may lose rows.
     pub flush_on_checkpoint: bool,
+    pub slow_start: Option<SlowStart>,
     pub bytes_written: u64,
 }
 
@@ -28,6 +30,9 @@ impl SinkWriter for PlainWriter {
     async fn write(&mut self, batch: RecordBatch) -> Result<()> {
         let records = self.encoder.encode(&batch)?;
         self.bytes_written += self.producer.send(records, &mut self.partitioner).await?;
+        if let Some(slow_start) = &mut self.slow_start {
+            slow_start.written(batch.num_rows(), self.producer.flush()).await?;
+        }
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use super::{
     plain::PlainWriter,
     producer::{Destination, Identity, Partitioner, Producer, Settings},
     records::RecordEncoder,
+    slow_start::SlowStart,
     transactional::TransactionalWriter,
     transactions::Transactions,
     written_metadata::WrittenMetadata,
@@ -55,6 +56,8 @@ pub async fn open(
     let topic = options.sink_topic()?.to_owned();
     let settings = Settings::of(&options.properties)?;
     let partitioner = Partitioner::new(options.partitioner, partition, &settings);
+    let has_default_buffer = options.properties.bytes("buffer.memory").is_none();
+    let slow_start = (has_default_buffer && options.guarantee != Guarantee::None).then(SlowStart::default);
     let client = Client::connect(&options).await?;
     ensure_topic(&client, &topic).await?;
     let encoder = RecordEncoder::new(sink, schema, &options).await?;
@@ -65,7 +68,13 @@ pub async fn open(
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };
         let ids = IdSpace::new(&options.transactional_id_prefix, Attempt { subtask, ..attempt });
         let transactions = Transactions::open(client, ids, &LossPolicy::of(&sink.table)).await?;
-        return Ok(Box::new(TransactionalWriter::new(transactions, encoder, partitioner, destination)));
+        return Ok(Box::new(TransactionalWriter::new(
+            transactions,
+            encoder,
+            partitioner,
+            destination,
+            slow_start,
+        )));
     }
     let identity = Identity::plain(&destination.kafka, &destination.settings).await;
     let identity = identity.map_err(|error| failed("write to", &destination.topic, error))?;
@@ -74,6 +83,7 @@ pub async fn open(
         encoder,
         partitioner,
         flush_on_checkpoint: options.guarantee != Guarantee::None,
+        slow_start,
         bytes_written: 0,
     }))
 }

@@ -14,6 +14,7 @@ use thalweg_graph::{CheckpointId, table::Committable};
 use super::{
     producer::{Destination, Identity, Partitioner, Producer},
     records::RecordEncoder,
+    slow_start::SlowStart,
     transactions::{NumberedProducer, Transactions},
 };
 
@@ -32,6 +33,7 @@ pub struct TransactionalWriter {
     partitioner: Partitioner,
     destination: Arc<Destination>,
     open: Option<ActiveTransaction>,
+    slow_start: Option<SlowStart>,
     bytes_written: u64,
 }
 
@@ -42,8 +44,9 @@ impl TransactionalWriter {
         encoder: RecordEncoder,
         partitioner: Partitioner,
         destination: Arc<Destination>,
+        slow_start: Option<SlowStart>,
     ) -> Self {
-        Self { transactions, encoder, partitioner, destination, open: None, bytes_written: 0 }
+        Self { transactions, encoder, partitioner, destination, open: None, slow_start, bytes_written: 0 }
     }
 
     async fn begin(&mut self) -> Result<ActiveTransaction> {
@@ -85,6 +88,9 @@ impl SinkWriter for TransactionalWriter {
         open.rows += rows;
         open.bytes += bytes;
         self.bytes_written += bytes;
+        if let Some(slow_start) = &mut self.slow_start {
+            slow_start.written(batch.num_rows(), open.producer.flush()).await?;
+        }
         Ok(())
     }
 
