@@ -326,13 +326,16 @@ impl PartitionWriter {
         }
         let rows: usize = lanes.iter().map(Lane::rows).sum();
         self.buffered.resize(rows * row_bytes);
-        // The wait comes after the rows are sent, so that no further batch is read that a barrier would follow.
-        if let Some(first) = self.first_credit {
-            for queue in self.partition.queues() {
-                queue.wait_for_room(first, &self.partition.counters.backpressured).await;
-            }
-        }
         Ok(self.partition.demand())
+    }
+
+    /// Waits until each consumer has credit for more rows. It follows a write, so that no further batch is read
+    /// that a barrier would wait behind.
+    pub async fn wait_for_room(&mut self) {
+        let Some(first) = self.first_credit else { return };
+        for queue in self.partition.queues() {
+            queue.wait_for_room(first, &self.partition.counters.backpressured).await;
+        }
     }
 
     /// Sends all buffered rows, including partial batches.

@@ -162,17 +162,19 @@ async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer
         };
         let mut events = gates.events(EDGE, &schema, Some(1)).unwrap().remove(0);
 
-        let mut first = Box::pin(writer.write(batch(0..3, None)));
+        let _demand = writer.write(batch(0..3, None)).await.unwrap();
+        let mut first = Box::pin(writer.wait_for_room());
         assert!(poll!(first.as_mut()).is_pending());
         assert!(events.try_next().await.unwrap().is_some());
         assert!(poll!(first.as_mut()).is_pending());
         assert!(poll!(events.try_next()).is_pending());
-        first.await.unwrap();
+        first.await;
 
-        let mut second = pin!(writer.write(batch(3..9, None)));
+        let _demand = writer.write(batch(3..9, None)).await.unwrap();
+        let mut second = pin!(writer.wait_for_room());
         assert!(poll!(second.as_mut()).is_pending());
         drop(events);
-        second.await.unwrap();
+        second.await;
     }
 }
 

@@ -155,15 +155,24 @@ impl Chain {
         self.operators.iter().any(|operator| operator.is_full())
     }
 
+    /// Returns whether pending output would enter a full lookup join.
+    pub fn is_blocked(&self) -> bool {
+        let has_output =
+            || self.last_pending().is_some() || self.pair.as_ref().is_some_and(|(_, pair)| pair.has_more());
+        self.is_full()
+            && has_output()
+            && self.operators[self.after_pending()..].iter().any(|operator| operator.is_full())
+    }
+
     /// Returns whether any rows are waiting for an asynchronous lookup.
     pub fn is_waiting(&self) -> bool {
         self.operators.iter().any(|operator| operator.is_waiting())
     }
 
     /// Lets operators process lookup responses, last operator first. Operators upstream of a full one are
-    /// skipped.
+    /// skipped. So are those upstream of pending output, whose successors may have flushed for a barrier already.
     pub fn poll_lookups(&mut self, out: &mut Vec<Element>) -> Result<()> {
-        for at in (0..self.operators.len()).rev() {
+        for at in (self.after_pending()..self.operators.len()).rev() {
             if self.operators[at + 1..].iter().any(|operator| operator.is_full()) {
                 break;
             }
@@ -278,6 +287,10 @@ impl Chain {
         (0..self.operators.len()).rfind(|at| self.operators[*at].has_more() || !self.queues[*at].is_empty())
     }
 
+    fn after_pending(&self) -> usize {
+        self.last_pending().map_or(0, |at| at + 1)
+    }
+
     /// Returns an operator and its output.
     fn operator<'a>(&'a mut self, at: usize, out: &'a mut Vec<Element>) -> (&'a mut dyn Operator, Next<'a>) {
         let (upto, rest) = self.operators.split_at_mut(at + 1);
@@ -313,6 +326,42 @@ mod tests {
         fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
             (0..2).try_for_each(|at| next.rows(batch(&schema(&["id"], "t"), &[[self.id, at]])))
         }
+    }
+
+    /// Is full with one batch, which it emits when it is polled.
+    struct Lookup(Option<RecordBatch>);
+
+    impl Operator for Lookup {
+        fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+            assert!(self.0.replace(batch).is_none());
+            Ok(())
+        }
+
+        fn is_full(&self) -> bool {
+            self.0.is_some()
+        }
+
+        fn poll_lookups(&mut self, next: &mut Next<'_>) -> Result<()> {
+            self.0.take().map_or(Ok(()), |batch| next.rows(batch))
+        }
+    }
+
+    #[test]
+    fn pending_output_waits_only_for_lookups_downstream_of_it() {
+        let schema = schema(&["id"], "t");
+        let rows = batch(&schema, &[[1, 1]]);
+        let mut chain = Chain::new(schema, None);
+        chain.push(String::new(), Box::new(Lookup(Some(rows.clone()))));
+        chain.push(String::new(), Box::new(Repeat { id: 0, pending: vec![rows; 3] }));
+        chain.push(String::new(), Box::new(Lookup(None)));
+        let mut out = Vec::new();
+        while chain.emit_more(&mut out).unwrap() {
+            if chain.is_blocked() {
+                chain.poll_lookups(&mut out).unwrap();
+            }
+            assert!(!chain.is_blocked());
+        }
+        assert_eq!(out.len(), 2);
     }
 
     #[test]

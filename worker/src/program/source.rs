@@ -200,12 +200,12 @@ impl TableProvider for SourceTable {
     }
 }
 
-/// Reads one subtask's splits in turn.
+/// Reads one subtask's splits in turn. Every read asks for the same number of rows, because a program's position
+/// may count pages of that size.
 struct Reader {
     source: Box<dyn UserOperator>,
     schema: SchemaRef,
     splits: Vec<SplitRead>,
-    batch_rows: usize,
     /// The indexes of the unfinished splits, with the time of each one's next read, earliest first.
     turns: VecDeque<(Instant, usize)>,
     events: VecDeque<SourceEvent>,
@@ -227,14 +227,8 @@ impl Reader {
             Resources { options: Options(scan.table.options.clone()), key_groups: 1, disk: None, memory };
         let code = ProgramCode::find(&spec.definition, &env.user_code).await.map_err(failed)?;
         let source = code.create(&spec, resources).map_err(failed)?;
-        let mut reader = Self {
-            source,
-            schema,
-            splits: Vec::new(),
-            batch_rows,
-            turns: VecDeque::new(),
-            events: VecDeque::new(),
-        };
+        let mut reader =
+            Self { source, schema, splits: Vec::new(), turns: VecDeque::new(), events: VecDeque::new() };
         for (index, split) in splits.iter().enumerate() {
             // A stored position starts with a byte that says whether the split has finished.
             let stored =
@@ -261,7 +255,6 @@ impl Reader {
     fn read(&mut self, index: usize) -> Result<()> {
         let (split, was_idle) = (index as u32, self.splits[index].status == SplitStatus::Idle);
         let internal = |error: anyhow::Error| Error::Internal(format!("{error:#}"));
-        self.splits[index].batch_rows = self.batch_rows;
         let call = Input::Rows(self.splits[index].clone().encode().map_err(internal)?);
         let mut elements = blocking(|| self.source.call(call)).map_err(failed)?.elements;
         let (Some(Element::Rows(answer)), Some(Element::Rows(rows))) = (elements.pop(), elements.pop())
@@ -302,10 +295,6 @@ impl SourceReader for Reader {
             self.read(index)?;
         }
         Ok(self.events.pop_front())
-    }
-
-    fn limit_batch_rows(&mut self, rows: usize) {
-        self.batch_rows = rows;
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

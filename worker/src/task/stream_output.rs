@@ -107,6 +107,10 @@ impl StreamOutput {
                 demand = Demand::Wanted;
             }
         }
+        // All edges get the rows first: a self-join takes neither input's first rows without the other's.
+        for edge in &mut self.edges {
+            edge.wait_for_room().await;
+        }
         match &mut self.last {
             LastOutput::None => return Ok(demand),
             LastOutput::Sink(writer) => {
@@ -126,6 +130,7 @@ impl StreamOutput {
     pub async fn write_late(&mut self, batch: RecordBatch) -> Result<(), TaskError> {
         if let Some(late) = &mut self.late {
             let _demand = late.write(batch).await?;
+            late.wait_for_room().await;
         }
         Ok(())
     }

@@ -360,12 +360,28 @@ impl StreamingTask {
             if self.send(out, output, counters).await? == Flow::Stop {
                 return Ok(Flow::Stop);
             }
+            if self.chain.is_blocked() {
+                self.wait_for_lookups(out).await?;
+                continue;
+            }
             let resumed = self.chain.emit_more(out);
             if !self.explain(resumed).await? {
                 return Ok(Flow::Continue);
             }
             tokio::task::consume_budget().await;
         }
+    }
+
+    /// Waits until the lookup joins that block pending output have results or room.
+    async fn wait_for_lookups(&mut self, out: &mut Vec<Element>) -> Result<(), TaskError> {
+        while out.is_empty() && self.chain.is_blocked() {
+            self.response_ready.notified().await;
+            let polled = self.chain.poll_lookups(out);
+            self.explain(polled).await?;
+        }
+        // The notification may have been for a lookup join that was skipped.
+        self.response_ready.notify_one();
+        Ok(())
     }
 
     async fn send(

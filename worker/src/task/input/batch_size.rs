@@ -34,12 +34,19 @@ impl BatchSize {
         self.asked_rows
     }
 
-    /// Records that the task took a batch.
-    pub fn taken(&mut self, rows: usize, now: Instant) {
+    /// Records that the task took a batch. With a backlog, a short part is not the last: it may have lost rows,
+    /// or ended one of several partitions.
+    pub fn taken(&mut self, rows: usize, has_backlog: bool, now: Instant) {
         self.current = Some((rows, now));
         self.batches += 1;
-        let is_part = rows == self.asked_rows && self.part_rows + rows < self.full_rows;
+        let has_more = rows == self.asked_rows || (has_backlog && self.is_within_batch());
+        let is_part = has_more && self.part_rows + rows < self.full_rows;
         self.part_rows = if is_part { self.part_rows + rows } else { 0 };
+    }
+
+    /// Records that no further part follows.
+    pub fn end_batch(&mut self) {
+        self.part_rows = 0;
     }
 
     /// Returns whether the last rows may be only a part of what the reader would have returned at once.
@@ -53,12 +60,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_short_part_ends_a_batch_only_without_a_backlog() {
+        let now = Instant::now();
+        let mut size = BatchSize::new(10, 1_000);
+        for (rows, has_backlog, is_within) in
+            [(10, true, true), (3, true, true), (3, false, false), (3, true, false)]
+        {
+            size.asked(0, now);
+            size.taken(rows, has_backlog, now);
+            assert_eq!(size.is_within_batch(), is_within);
+        }
+    }
+
+    #[test]
     fn parts_end_where_full_batches_would() {
         let (mut size, now) = (BatchSize::new(1, 1_000), Instant::now());
         let mut sizes = Vec::new();
         for _ in 0..50 {
             let rows = size.asked(0, now);
-            size.taken(rows, now);
+            size.taken(rows, false, now);
             sizes.push(rows);
             assert_eq!(size.is_within_batch(), !sizes.iter().sum::<usize>().is_multiple_of(1_000));
         }

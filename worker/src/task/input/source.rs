@@ -275,6 +275,7 @@ impl SourceInput {
 
     /// Releases the watermark that has waited for the last part of a batch.
     fn end_batch(&mut self) {
+        self.batch_size.end_batch();
         self.counters.is_within_batch.store(false, Relaxed);
         self.queued
             .extend(self.divided_split.take().map(|split| InputElement::Split(SplitChange::Rows(split))));
@@ -294,7 +295,8 @@ impl SourceInput {
             }
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
-                self.batch_size.taken(batch.num_rows(), Instant::now().into_std());
+                let has_backlog = !self.reader.has_caught_up() && self.reader.backlog_rows() > Some(0);
+                self.batch_size.taken(batch.num_rows(), has_backlog, Instant::now().into_std());
                 if self.batch_size.is_within_batch() {
                     self.divided_split = Some(split);
                     self.counters.is_within_batch.store(true, Relaxed);
