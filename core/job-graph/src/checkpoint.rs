@@ -191,15 +191,24 @@ pub struct Manifest {
     /// The job's owner. Releases without access rules ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// Whether the job ran with `table.exec.legacy-state`. Before version 7, such a job wrote version 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_state: bool,
 }
 
 impl Manifest {
     /// The format version that this build writes. Version 1 lacks `sinks`; version 2 lacks sink state;
-    /// version 4 lacks `meanings`; version 5 has less state for sums of floats.
-    pub const VERSION: u32 = 6;
+    /// version 4 lacks `meanings`; version 5 has less state for sums of floats; version 6 has other state
+    /// tables for session windows and `OVER`.
+    pub const VERSION: u32 = 7;
 
-    /// The last version whose state needs `table.exec.legacy-state`. Jobs with that option still write it.
+    /// The last version whose state always needs `table.exec.legacy-state`.
     pub const LEGACY_STATE_VERSION: u32 = 3;
+
+    /// Returns whether the state needs `table.exec.legacy-state`.
+    pub fn has_legacy_state(&self) -> bool {
+        self.legacy_state || self.version <= Self::LEGACY_STATE_VERSION
+    }
 
     /// Returns the URLs of all files that a restore needs.
     pub fn files(&self) -> impl Iterator<Item = &str> {
@@ -304,6 +313,7 @@ mod tests {
             checkpoint: CheckpointId(2),
             triggered_ms: 5,
             stops_job: false,
+            legacy_state: false,
             key_groups: 128,
             statement: "INSERT".to_owned(),
             savepoint: false,

@@ -276,13 +276,18 @@ impl JobGraph {
     }
 }
 
-/// Returns whether a stream must be planned as `table.exec.legacy-plan` says. State that needs one of the other
-/// legacy options is older, and needs this one too.
+/// Returns whether a stream must be planned as `table.exec.legacy-plan` says. State that needs legacy state,
+/// keys or clauses is older, and needs this one too.
 pub fn has_legacy_plan(options: &Options) -> bool {
     use crate::options::{LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS};
     let [plan, state, keys, clauses] = [&LEGACY_PLAN, &LEGACY_STATE, &LEGACY_VOLATILE_KEYS, &LEGACY_CLAUSES]
         .map(|key| options.get(key).unwrap_or_default());
     plan || state || (keys || clauses) && !options.0.contains_key(LEGACY_PLAN.name)
+}
+
+/// Returns whether a stream must be planned as `table.exec.legacy-operators` says. A legacy plan implies it.
+pub fn has_legacy_operators(options: &Options) -> bool {
+    options.get(&crate::options::LEGACY_OPERATORS).unwrap_or_default() || has_legacy_plan(options)
 }
 
 /// Returns the meanings that [`JobGraph::pass_on_state`] has put among the options, if any.

@@ -20,6 +20,7 @@ use datafusion::{
 use sqlparser::ast;
 use thalweg_graph::{
     RuntimeMode,
+    job_graph::has_legacy_operators,
     options::CDC_EVENTS_DUPLICATE,
     sql_error::SqlErrorCode,
     table::{Column, TableDescriptor, TablePath},
@@ -265,8 +266,11 @@ impl Binder<'_> {
         let expression = self.expression(&watermark.column, &watermark.expression, input.schema())?;
         let time = input.schema().qualified_field_with_unqualified_name(&watermark.column);
         let time = time?.into();
-        let pushdown_columns =
-            if self.has_legacy_plan() { self.connectors.legacy_pushdown_columns(table) } else { &[] };
+        let pushdown_columns = if has_legacy_operators(&self.options()) {
+            self.connectors.legacy_pushdown_columns(table)
+        } else {
+            &[]
+        };
         let options = WatermarkOptions::of(&table.options).map_err(|why| {
             PlanError::new(SqlErrorCode::InvalidOption, format!("table `{}`: {why}", table.path))
         })?;

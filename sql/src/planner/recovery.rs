@@ -95,7 +95,7 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
             );
         }
     }
-    if manifest.version < NON_FINITE_COUNTS_VERSION {
+    if manifest.version < NON_FINITE_COUNTS_VERSION || manifest.legacy_state {
         for state in graph.state_meanings().iter().filter(|state| may_retract_floats(state)) {
             tracing::warn!(
                 job = %graph.job,

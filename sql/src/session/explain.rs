@@ -16,7 +16,9 @@ use thalweg_plan::{functions::declared::DeclaredTypes, guarantees::allows_data_l
 
 use super::{
     DONE, Outcome, Prepared, Rows, Session,
-    legacy_state::{LEGACY_CLAUSES_WARNING, LEGACY_KEYS_WARNING, LEGACY_PLAN_WARNING},
+    legacy_state::{
+        LEGACY_CLAUSES_WARNING, LEGACY_KEYS_WARNING, LEGACY_OPERATORS_WARNING, LEGACY_PLAN_WARNING,
+    },
 };
 use crate::{
     error::PlanError,
@@ -191,6 +193,8 @@ impl Session {
             rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
         } else if self.options.get(&options::LEGACY_PLAN)? {
             rows.push(format!("warning: {LEGACY_PLAN_WARNING}"));
+        } else if self.options.get(&options::LEGACY_OPERATORS)? {
+            rows.push(format!("warning: {LEGACY_OPERATORS_WARNING}"));
         }
         if self.options.get(&options::LEGACY_CLAUSES)? {
             rows.push(format!("warning: {LEGACY_CLAUSES_WARNING}"));

@@ -2,11 +2,11 @@
 
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
-    checkpoint::{Manifest, StateMeaning},
+    checkpoint::StateMeaning,
     job_graph::inherited_meanings,
     options::{
-        CDC_EVENTS_DUPLICATE, CHECKED_INTEGERS, LEGACY_CAST, LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE,
-        LEGACY_VOLATILE_KEYS, RECOVERY_PATH,
+        CDC_EVENTS_DUPLICATE, CHECKED_INTEGERS, LEGACY_CAST, LEGACY_CLAUSES, LEGACY_OPERATORS, LEGACY_PLAN,
+        LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH,
     },
 };
 
@@ -25,6 +25,9 @@ pub(super) const LEGACY_PLAN_WARNING: &str = "`table.exec.legacy-plan` is on, so
 
 pub(super) const LEGACY_CLAUSES_WARNING: &str = "`table.exec.legacy-clauses` is on, so the job ignores `w` in \
     `OVER (w ..)` and `GROUPING SETS` after keys, which may give wrong rows: start the job without state";
+
+pub(super) const LEGACY_OPERATORS_WARNING: &str = "`table.exec.legacy-operators` is on, so the job keeps an \
+    earlier release's operators, which may need more time and state: start the job without state";
 
 const LEGACY_STATE_WARNING: &str = "`table.exec.legacy-state` is on, so the job keeps an earlier release's \
     answers, which are wrong for some joins, subqueries and types: start the job without state";
@@ -52,7 +55,7 @@ impl Session {
                 upgrade.or(self.options.get(&RECOVERY_PATH).ok()).filter(|url| !url.is_empty())?;
             // The planner reports a checkpoint that cannot be read, if the job needs it.
             let manifest = self.connectors.checkpoint(&checkpoint).await.ok()?;
-            if manifest.version <= Manifest::LEGACY_STATE_VERSION
+            if manifest.has_legacy_state()
                 && let Some(legacy) = self.with_option_on(LEGACY_STATE.name)
             {
                 tracing::warn!(%job, "{LEGACY_STATE_WARNING}");
@@ -74,6 +77,7 @@ impl Session {
         let mut chosen: Option<Self> = None;
         for (name, warning) in [
             (CHECKED_INTEGERS.name, UNCHECKED_WARNING),
+            (LEGACY_OPERATORS.name, LEGACY_OPERATORS_WARNING),
             (LEGACY_PLAN.name, LEGACY_PLAN_WARNING),
             (LEGACY_VOLATILE_KEYS.name, LEGACY_KEYS_WARNING),
             (LEGACY_CLAUSES.name, LEGACY_CLAUSES_WARNING),
@@ -138,11 +142,11 @@ impl Session {
     /// Returns `None` if the option is set.
     fn with_option_on(&self, name: &str) -> Option<Self> {
         let mut session = self.clone();
-        // Earlier releases ignored these options.
-        session
-            .options
-            .0
-            .retain(|key, _| ![CDC_EVENTS_DUPLICATE.name, LEGACY_CAST.name].contains(&key.as_str()));
+        // The releases that need the other legacy options ignored these two.
+        if name != LEGACY_OPERATORS.name {
+            session.options.0.remove(CDC_EVENTS_DUPLICATE.name);
+            session.options.0.remove(LEGACY_CAST.name);
+        }
         session.options.0.insert(name.to_owned(), true.to_string()).is_none().then_some(session)
     }
 

@@ -154,7 +154,7 @@ pub trait Connector: Debug + Send + Sync {
     }
 
     /// Returns the columns in which every value keeps recurring in every split. Filters on these columns
-    /// run before watermark generation only with `table.exec.legacy-plan`.
+    /// run before watermark generation only with `table.exec.legacy-operators`.
     fn steady_columns(&self) -> &'static [&'static str] {
         &[]
     }

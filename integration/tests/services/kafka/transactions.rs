@@ -368,6 +368,7 @@ async fn the_cli_lists_commits_and_aborts_orphaned_transactions() {
         checkpoint: CheckpointId(1),
         triggered_ms: 0,
         stops_job: false,
+        legacy_state: false,
         key_groups: 128,
         statement: String::new(),
         savepoint: false,

@@ -280,11 +280,8 @@ impl JobMaster {
         pending.step = Step::Storing;
         let Some(pending) = &checkpoints.pending else { return };
         let manifest = Manifest {
-            version: if graph.has_legacy_state() {
-                Manifest::LEGACY_STATE_VERSION
-            } else {
-                Manifest::VERSION
-            },
+            version: Manifest::VERSION,
+            legacy_state: graph.has_legacy_state(),
             job: graph.job,
             checkpoint: pending.barrier.checkpoint,
             triggered_ms: pending.triggered.0 as i64,

@@ -23,6 +23,7 @@ pub(super) fn manifest() -> Manifest {
         checkpoint: CheckpointId(3),
         triggered_ms: 0,
         stops_job: false,
+        legacy_state: false,
         key_groups: 128,
         statement: String::new(),
         savepoint: true,

@@ -11,7 +11,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use thalweg_graph::{Options, VertexOutput, checkpoint::Aspects, job_graph::has_legacy_plan};
+use thalweg_graph::{VertexOutput, checkpoint::Aspects};
 use thalweg_plan::{
     exec::codec,
     stream::{JoinKind, JoinSpec, TwoInputKind},
@@ -42,9 +42,8 @@ impl Translator<'_> {
         if Self::is_window_join(join, &left, &right) {
             return self.window_join(join, left, right).await;
         }
-        let is_legacy = has_legacy_plan(&self.state.config().get_extension::<Options>().unwrap_or_default());
         // As in Flink, semi and anti joins are never interval joins.
-        if (join.join_type == JoinType::Inner || (join.join_type.is_outer() && !is_legacy))
+        if (join.join_type == JoinType::Inner || (join.join_type.is_outer() && !self.legacy_operators))
             && let Some(interval) = Interval::of(join, &left, &right)
         {
             return self.interval_join(join, left, right, interval).await;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use datafusion::logical_expr::{
     Expr, Window, WindowFrameUnits, WindowFunctionDefinition, expr::WindowFunction,
 };
-use thalweg_graph::{Options, job_graph::has_legacy_plan};
 use thalweg_plan::{
     exec::codec,
     stream::{OperatorKind, OverAggregateSpec},
@@ -24,14 +23,13 @@ impl Translator<'_> {
     /// Plans an `OverAggregate` if all functions qualify and share one partitioning. Otherwise falls back to
     /// `over_partitions`.
     pub(super) async fn over(&mut self, window: &Window, input: Stream) -> Result<Stream, PlanError> {
-        let is_legacy = has_legacy_plan(&self.state.config().get_extension::<Options>().unwrap_or_default());
         if !self.legacy_state
-            && let Some(stream) = self.over_by_arrival(window, &input, is_legacy).await?
+            && let Some(stream) = self.over_by_arrival(window, &input).await?
         {
             return Ok(stream);
         }
         let running: Vec<_> =
-            calls(window).filter_map(|call| running_call(call, &input, is_legacy)).collect();
+            calls(window).filter_map(|call| running_call(call, &input, self.legacy_operators)).collect();
         let Some(first) = calls(window).next().map(|call| &call.params) else {
             return self.over_partitions(window, input).await;
         };

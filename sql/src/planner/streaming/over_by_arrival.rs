@@ -38,7 +38,6 @@ impl Translator<'_> {
         &mut self,
         window: &Window,
         input: &Stream,
-        is_legacy: bool,
     ) -> Result<Option<Stream>, PlanError> {
         let Some(first) = calls(window).next().map(|call| &call.params) else { return Ok(None) };
         let [time] = &first.order_by[..] else { return Ok(None) };
@@ -46,7 +45,8 @@ impl Translator<'_> {
         if input.updating || !is_shared || !time.asc || !input.reads_clock(&time.expr) {
             return Ok(None);
         }
-        let aggregates = calls(window).map(|call| as_aggregate(without_peers(call, input), input, is_legacy));
+        let aggregates =
+            calls(window).map(|call| as_aggregate(without_peers(call, input), input, self.legacy_operators));
         let Some(aggregates) = aggregates.collect() else { return Ok(None) };
         let plan = self.plan_of_calls(window, aggregates).await?;
 

@@ -75,6 +75,8 @@ pub(super) struct Translator<'a> {
     pub takes_checkpoints: bool,
     /// Whether the operators must fit the state of an earlier release (`table.exec.legacy-state`).
     pub legacy_state: bool,
+    /// Whether `table.exec.legacy-operators` applies.
+    pub legacy_operators: bool,
     /// Whether any update would reach a sink that accepts only inserts.
     pub must_only_insert: bool,
     /// Whether retractions get the values of volatile functions that their rows had.

@@ -51,6 +51,7 @@ fn checkpoint(graph: &JobGraph) -> Manifest {
         checkpoint: CheckpointId(1),
         triggered_ms: 0,
         stops_job: false,
+        legacy_state: false,
         key_groups: graph.options.get(&options::MAX_PARALLELISM).unwrap() as u16,
         statement: graph.statement.clone(),
         savepoint: true,
@@ -410,11 +411,31 @@ async fn a_running_statement_is_not_refused() {
 }
 
 #[tokio::test]
-async fn an_outer_interval_join_stays_a_regular_join_for_the_state_of_one() {
-    let query = edited(INTERVAL_JOIN, "JOIN", "LEFT JOIN");
-    let released = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
-    assert!(needs_legacy_plan(&released, &query).await);
-    assert!(!needs_legacy_plan(&plan(&query).await, &query).await);
+async fn earlier_operators_are_kept_with_or_without_the_corrections() {
+    use thalweg_graph::job_graph::{has_legacy_operators, has_legacy_plan};
+    let over = ["ROW_NUMBER()", "RANK()", "LAG(num)", "COUNT(DISTINCT num)"]
+        .map(|call| format!("SELECT {call} OVER (PARTITION BY item ORDER BY ts) AS num FROM sales"));
+    for input in over.into_iter().chain([edited(INTERVAL_JOIN, "JOIN", "LEFT JOIN")]) {
+        // A legacy plan gives the literal another type.
+        let query = format!("SELECT MAX(num * DECIMAL '1.25') FROM ({input})");
+        for (set, expected) in [
+            ("", [false, false]),
+            ("SET 'table.exec.legacy-operators' = 'true';", [true, false]),
+            ("SET 'table.exec.legacy-plan' = 'true';", [true, true]),
+        ] {
+            let restored = rescaled(&plan(&format!("{set} {query}")).await, &query).await;
+            let chosen = [has_legacy_operators(&restored.options), has_legacy_plan(&restored.options)];
+            assert_eq!(chosen, expected, "{set} {query}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_checkpoint_of_the_current_version_can_have_legacy_state() {
+    for legacy_state in [false, true] {
+        let manifest = Manifest { legacy_state, ..checkpoint(&plan(BY_ITEM).await) };
+        assert_eq!(manifest.has_legacy_state(), legacy_state);
+    }
 }
 
 #[tokio::test]
@@ -463,16 +484,6 @@ async fn a_clause_stays_ignored_for_state_from_without_it() {
 async fn the_check_of_an_xor_operand_is_no_part_of_the_state() {
     let meanings = format!("{:?}", plan("SELECT MAX((num * 1.0) ^ 3) FROM sales").await.state_meanings());
     assert!(meanings.contains("BIT_XOR") && !meanings.contains("xor_operand"), "{meanings}");
-}
-
-#[tokio::test]
-async fn stored_partitions_keep_their_over_operator() {
-    for call in ["ROW_NUMBER()", "RANK()", "LAG(num)", "COUNT(DISTINCT num)"] {
-        let query = format!("SELECT {call} OVER (PARTITION BY item ORDER BY ts) FROM sales");
-        let running = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {query}")).await;
-        assert!(format!("{:?}", plan(&query).await.state_meanings()).contains("OverAggregate"), "{query}");
-        assert!(needs_legacy_plan(&running, &query).await, "{query}");
-    }
 }
 
 async fn needs_legacy_plan(running: &JobGraph, script: &str) -> bool {

@@ -83,6 +83,7 @@ impl Job {
             checkpoint: CheckpointId(1),
             triggered_ms: 0,
             stops_job: false,
+            legacy_state: false,
             key_groups: GROUPS.end,
             statement: String::new(),
             savepoint: false,

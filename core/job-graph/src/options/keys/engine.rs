@@ -142,6 +142,10 @@ keys! {
     /// Whether a stream keeps an earlier release's plan where a correction has changed its state, which may
     /// give wrong rows. A restore of state that needs it turns it on, unless it is set.
     LEGACY_PLAN: bool = "table.exec.legacy-plan", "false";
+    /// Whether a stream runs outer joins with time bounds as regular joins, recomputes partitions for `OVER`
+    /// functions other than plain aggregates, and filters generated rows before their watermark. A restore of
+    /// state that needs it turns it on, unless it is set.
+    LEGACY_OPERATORS: bool = "table.exec.legacy-operators", "false";
     /// Whether a stream ignores `w` in `OVER (w ORDER BY n)`, and `GROUPING SETS` after a list of keys, which
     /// may give wrong rows. A restore of state that needs it turns it on, unless it is set.
     LEGACY_CLAUSES: bool = "table.exec.legacy-clauses", "false";
