@@ -98,9 +98,16 @@ fn products_if_cheaper(subtask: &mut Subtask, data: &mut Dataset) -> Result<Opti
     }
     // Summing over the subtasks makes two copies.
     let bytes = 3 * size * size_of::<f64>();
-    let mut refusals = [f64::from(subtask.reserve(bytes, "the products of the features").is_err())];
+    let is_reserved = subtask.reserve(bytes, "the products of the features").is_ok();
+    let mut refusals = [f64::from(!is_reserved)];
     subtask.sum(&mut refusals)?;
-    (refusals == [0.0]).then(|| Products::sum(subtask, data)).transpose()
+    if refusals == [0.0] {
+        return Products::sum(subtask, data).map(Some);
+    }
+    if is_reserved {
+        subtask.release(bytes);
+    }
+    Ok(None)
 }
 
 /// The mean loss with its penalties. A position has the intercepts, and then the coefficients of each score.
