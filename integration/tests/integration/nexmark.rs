@@ -177,3 +177,13 @@ async fn an_aggregation_reads_only_the_fields_that_it_names() {
     let plan = text(&Deployment::Embedded(1).client().await.sql(script).await.unwrap());
     assert_contains(&unwrapped(&plan), &["bid(auction, price)"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_filter_stays_directly_above_a_scan_whose_rows_are_pruned() {
+    let script = "CREATE TABLE events (bid ROW<auction BIGINT, price BIGINT, url STRING>)
+        WITH ('connector' = 'nexmark', 'events.num' = '100');
+        EXPLAIN SELECT e.bid.price FROM events AS e WHERE e.bid.auction > 7";
+    let plan = text(&Deployment::Embedded(1).client().await.sql(script).await.unwrap());
+    let (_, below_filter) = plan.rsplit_once("Filter:").unwrap();
+    assert!(!below_filter.contains("Project:"), "{plan}");
+}

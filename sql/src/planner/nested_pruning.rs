@@ -15,6 +15,8 @@ use datafusion::{
 };
 use thalweg_plan::tree::{LogicalTree as _, Tree as _};
 
+use super::shared_queries::scanned_query;
+
 /// The parts of a value that are read, each as a path of field names. A path has no step for an array's
 /// elements. The empty path is the whole value.
 type Paths = BTreeSet<Vec<String>>;
@@ -37,6 +39,8 @@ fn prune_below(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 /// Returns a plan whose columns have at least the fields in `read`.
 fn push_down(plan: LogicalPlan, read: &[Paths]) -> Result<Transformed<LogicalPlan>> {
     match &plan {
+        // A shared query looks for its reader's filter directly above the scan.
+        LogicalPlan::TableScan(_) if scanned_query(&plan).is_some() => return Ok(Transformed::no(plan)),
         LogicalPlan::TableScan(_) => return keep_only(plan, read),
         LogicalPlan::RecursiveQuery(_) => return Ok(Transformed::no(plan)),
         LogicalPlan::Union(union) if union.inputs.iter().all(|input| types(input).eq(types(&plan))) => {

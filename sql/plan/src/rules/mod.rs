@@ -5,6 +5,7 @@ mod cardinality;
 mod broadcast_threshold;
 mod early_aggregates;
 mod filter_constants;
+mod filters_below_casts;
 mod guards;
 mod inner_joins;
 mod join_filters;
@@ -130,6 +131,7 @@ pub fn physical_rules() -> Vec<Rule> {
 fn common_rules() -> Vec<Rule> {
     let mut rules = PhysicalOptimizer::new().rules;
     rules.insert(0, Arc::new(ColumnsFirst));
+    rules.insert(0, Arc::new(filters_below_casts::FiltersBelowCasts));
     let join_selection =
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
     let ours: [Rule; 2] = [Arc::new(JoinOrder), Arc::new(JoinHints)];

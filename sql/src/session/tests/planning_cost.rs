@@ -56,6 +56,7 @@ async fn a_long_select_list_gets_the_plan_of_datafusion() {
     let state = session.state();
     for text in [
         "SELECT * FROM w WHERE c1 > 0 ORDER BY c2 DESC, 1 NULLS LAST LIMIT 3".to_owned(),
+        "SELECT * FROM (w JOIN (SELECT c0 FROM w) AS v USING (c0))".to_owned(),
         format!("SELECT c0 + 1, {} FROM w", list("c#")),
         format!("SELECT {} FROM w", list("SUM(c#) + MAX(c0)")),
         format!("SELECT c0 + c1 AS k, {} FROM w GROUP BY c0 + c1 ORDER BY k", list("MIN(c#) AS m#")),
