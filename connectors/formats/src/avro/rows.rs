@@ -28,7 +28,12 @@ impl RowReader {
             DataType::Utf8 | DataType::Dictionary(..) => DataType::Utf8View,
             other => other.clone(),
         };
-        let fields = wanted.iter().map(|index| Some(map_leaves(fields.get(*index)?, &leaf)));
+        let fields = wanted.iter().map(|index| {
+            let field = Arc::unwrap_or_clone(map_leaves(fields.get(*index)?, &leaf));
+            // The library calls a field of the type `null` NOT NULL, which a struct does not allow.
+            let is_nullable = field.is_nullable() || field.data_type().is_null();
+            Some(field.with_nullable(is_nullable))
+        });
         let fields = fields.collect::<Option<Fields>>().ok_or("the record has no fields")?;
         let row = Arc::new(Field::new_struct("", fields, false));
         Ok(Self { plan: Plan::new(&schema, schema.root, &row, "", None)?, schema, row })

@@ -80,3 +80,15 @@ fn a_wrong_checksum_or_marker_is_noticed() {
         assert!(blocks.next_batch().unwrap_err().contains(reason));
     }
 }
+
+#[test]
+fn a_field_may_have_the_type_null() {
+    let schema =
+        r#"{"type":"record","name":"r","fields":[{"name":"a","type":"null"},{"name":"b","type":"int"}]}"#;
+    let marker = [7; binary::MARKER_BYTES];
+    let mut file = binary::file_header(&[(&b"avro.schema"[..], schema.as_bytes())].into(), &marker);
+    binary::put_long(&mut file, 2);
+    binary::put_bytes(&mut file, &[2, 4]);
+    file.extend(marker);
+    assert_eq!(blocks(&file, &[0, 1]).next_batch().unwrap().unwrap().num_rows(), 2);
+}
