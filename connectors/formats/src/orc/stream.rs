@@ -84,15 +84,23 @@ impl Stream {
 
     /// Returns the part of the file that these row groups need. Their last run and chunk reach into the next.
     pub fn range_of(&self, groups: &Range<usize>) -> Range<u64> {
-        let end = self.positions.get(groups.end).map_or(self.range.end, |next| {
+        let end = self.positions.get(groups.end).and_then(|next| {
             let runs = match self.content {
                 Content::Raw => 0,
-                _ => (next.values as usize + RUN_VALUES_MAX) * VALUE_BYTES_MAX,
+                _ => ((next.values as usize + RUN_VALUES_MAX) * VALUE_BYTES_MAX) as u64,
             };
+            if self.chunks.codec.is_none() {
+                return next.chunk.checked_add(runs);
+            }
             // At worst, each byte is in a chunk with a header of its own.
-            let chunks = self.chunks.codec.map_or(0, |_| 3 * (runs + 2) + self.chunks.chunk_bytes);
-            (self.range.start + next.chunk).saturating_add((next.bytes as usize + runs + chunks) as u64)
+            let needed = next.chunk.saturating_add(u64::from(next.bytes) + 4 * runs);
+            // Chunks may be larger than the file states, so only a later position shows where one ends.
+            let later = &self.positions[groups.end..];
+            later
+                .get(later.partition_point(|position| position.chunk <= needed))
+                .map(|position| position.chunk)
         });
+        let end = end.map_or(u64::MAX, |end| self.range.start.saturating_add(end));
         self.range.start + self.positions[groups.start].chunk..end.min(self.range.end)
     }
 

@@ -87,8 +87,12 @@ fn only_the_needed_row_groups_and_fields_are_fetched() {
         for (condition, skipped) in [(equal(0), 39), (listed, 38), (equal(1), 39), (equal(2), 0)] {
             let metrics = check(&t, &content, &all, vec![condition]);
             assert_eq!(metrics.skipped_groups.value(), skipped);
-            assert!(metrics.fetched_bytes.value() < content.len() / 8, "{metrics:?}");
+            assert!(metrics.fetched_bytes.value() < content.len() / 5, "{metrics:?}");
         }
+        // This field of the postscript says that chunks have one byte.
+        let (postscript_bytes, front) = content.split_last().unwrap();
+        let understated = [front, &[3 << 3, 1, postscript_bytes + 2]].concat();
+        check(&t, &understated, &all, vec![comparison(&all, 0, Operator::Lt, 1000)]);
         let read_fields = [("r".to_owned(), vec!["small".to_owned()])].into();
         let narrow = ScanFilter { read_fields, ..ScanFilter::default() };
         let found = scan(&t, &content, &narrow).unwrap();
