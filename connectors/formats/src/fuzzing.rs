@@ -1,18 +1,25 @@
 //! The checks and seed inputs of the fuzz targets for file formats. Each check takes any bytes, and panics if a
 //! decoder is at fault. See `docs/internals/testing/fuzzing.md`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+};
 
 use arrow::{
     array::{ArrayRef, Int64Array, RecordBatch},
     compute::concat_batches,
     datatypes::{DataType, Schema, SchemaRef},
 };
-use datafusion::physical_plan::metrics::Count;
+use bytes::Bytes;
+use datafusion::{
+    physical_expr::expressions::{Column, IsNotNullExpr},
+    physical_plan::metrics::Count,
+};
 use futures::{TryStreamExt as _, executor::block_on};
 use object_store::{ObjectStore, ObjectStoreExt as _, memory::InMemory, path::Path};
 use thalweg_connector_core::options::TableOptions;
-use thalweg_plan::{connect::INFERRED_COLUMNS, sql_type::SqlType};
+use thalweg_plan::{connect::INFERRED_COLUMNS, exec::Condition, sql_type::SqlType};
 
 pub use crate::parquet::decoding::fuzzing::{parquet_pages, parquet_pages_seeds, snappy, snappy_seeds};
 use crate::{
@@ -20,6 +27,7 @@ use crate::{
     csv::CsvDecoder,
     encode::encoder,
     json::JsonDecoder,
+    orc::{OrcScan, Pushdown},
     sequence_file,
     text::{self, DecodeRecords, TextRange},
 };
@@ -44,6 +52,8 @@ const JSON_OPTIONS: [(&str, &str); 3] = [
 const CSV_COLUMNS: &str = "ROW<i BIGINT, s STRING, d DECIMAL(9, 2), f DOUBLE, t TIMESTAMP(3), b BYTES>";
 const JSON_COLUMNS: &str =
     "ROW<i BIGINT, s STRING, l ARRAY<ROW<f DOUBLE, t DATE> >, m MAP<STRING, BOOLEAN> >";
+
+const ORC_COLUMNS: &str = "ROW<i BIGINT, s STRING, d DECIMAL(9, 2), t TIMESTAMP(3), l ARRAY<BOOLEAN> >";
 
 type Decoder = fn(TableOptions<'_>, &Schema, &[usize]) -> Box<dyn DecodeRecords>;
 
@@ -131,6 +141,52 @@ pub fn sequence_file_seeds() -> Vec<Vec<u8>> {
     kinds.map(seed).into()
 }
 
+/// Reads an ORC stripe with a condition. The file's footer stays intact, because `orc-rust` may panic on it.
+pub fn orc_stripe(input: &[u8]) {
+    let (schema, content, stripe_end) = &*ORC_FILE;
+    let mut content = content.clone();
+    content[..*stripe_end].iter_mut().zip(input).for_each(|(byte, mutated)| *byte = *mutated);
+    let expression = Arc::new(IsNotNullExpr::new(Arc::new(Column::new("i", 0))));
+    let mut pushdown = Pushdown::default();
+    pushdown.filter.conditions.push(Condition { expression, is_optional: false });
+    let scan = OrcScan::new(Arc::clone(schema), Arc::clone(schema), 5, false);
+    let rows = scan.read_filtered(in_memory(&content).into(), 0..u64::MAX, pushdown);
+    match block_on(rows.map_ok(|rows| rows.batch).try_collect::<Vec<_>>()) {
+        Ok(batches) => drop(validated(schema, &batches)),
+        Err(error) => assert!(!error.chain().contains("content cannot be decoded"), "a panic was caught"),
+    }
+}
+
+/// Returns a stripe in which the condition rules out every other row group.
+pub fn orc_stripe_seeds() -> Vec<Vec<u8>> {
+    let (_, content, stripe_end) = &*ORC_FILE;
+    vec![content[..*stripe_end].to_vec()]
+}
+
+/// The columns and the content of a file, and the end of its only stripe.
+static ORC_FILE: LazyLock<(SchemaRef, Vec<u8>, usize)> = LazyLock::new(|| {
+    let schema = schema_of(ORC_COLUMNS);
+    let options = [("orc.compress", "NONE"), ("orc.row.index.stride", "2")];
+    let options = BTreeMap::from(options.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let objects = r#"{"s":"é"} {"d":-7} {"i":900}
+        {"i":-1,"s":"a text that is not inline","d":1.5,"t":"2024-01-02 03:04:05.6","l":[true,null]} "#;
+    let mut decoder = JsonDecoder::of(TableOptions(&options), &schema, &[0, 1, 2, 3, 4]).expect("a decoder");
+    let rows = decoder.decode(objects.repeat(2).as_bytes()).expect("the objects fit the columns");
+    let mut encoder = encoder(FileFormat::Orc, TableOptions(&options), &schema).expect("an encoder");
+    encoder.write(&rows).expect("ORC has the types");
+    let content = [encoder.take(), encoder.finish().expect("memory holds the file")].concat();
+    let footer =
+        orc_rust::reader::metadata::read_metadata(&mut Bytes::from(content.clone())).expect("a footer");
+    let stripe = &footer.stripe_metadatas()[0];
+    (schema, content, (stripe.footer_offset() + stripe.footer_length()) as usize)
+});
+
+fn schema_of(columns: &str) -> SchemaRef {
+    let row: SqlType = columns.parse().expect("the columns are a row type");
+    let DataType::Struct(fields) = row.to_arrow() else { unreachable!("a row is a struct") };
+    Arc::new(Schema::new(fields))
+}
+
 fn in_memory(content: &[u8]) -> TextRange {
     let (location, file_bytes) = (Path::from("file"), content.len() as u64);
     let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
@@ -153,9 +209,8 @@ fn read_text(
     let chosen = options.iter().enumerate().filter(|(bit, _)| bits >> bit & 1 == 1);
     let options: BTreeMap<_, _> =
         chosen.map(|(_, (name, value))| ((*name).to_owned(), (*value).to_owned())).collect();
-    let row: SqlType = columns.parse().expect("the columns are a row type");
-    let DataType::Struct(fields) = row.to_arrow() else { unreachable!("a row is a struct") };
-    let (all, schema) = (Vec::from_iter(0..fields.len()), Arc::new(Schema::new(fields)));
+    let schema = schema_of(columns);
+    let all = Vec::from_iter(0..schema.fields().len());
 
     let (file, file_bytes) = (in_memory(content), content.len() as u64);
     let read = |range| {
@@ -212,6 +267,11 @@ mod tests {
     #[test]
     fn mutated_parquet_pages() {
         fuzz(parquet_pages, &parquet_pages_seeds());
+    }
+
+    #[test]
+    fn mutated_orc_stripes() {
+        fuzz(orc_stripe, &orc_stripe_seeds());
     }
 
     #[test]

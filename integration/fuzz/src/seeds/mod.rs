@@ -27,6 +27,8 @@ pub fn write(folder: &Path) -> io::Result<()> {
         #[cfg(feature = "formats")]
         ("json_files", thalweg_formats::fuzzing::json_seeds()),
         #[cfg(feature = "formats")]
+        ("orc_stripes", thalweg_formats::fuzzing::orc_stripe_seeds()),
+        #[cfg(feature = "formats")]
         ("parquet_pages", thalweg_formats::fuzzing::parquet_pages_seeds()),
         #[cfg(feature = "formats")]
         ("sequence_files", thalweg_formats::fuzzing::sequence_file_seeds()),
