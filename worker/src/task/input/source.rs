@@ -275,6 +275,7 @@ impl SourceInput {
 
     /// Releases the watermark that has waited for the last part of a batch.
     fn end_batch(&mut self) {
+        self.batch_size.end_batch();
         self.counters.is_within_batch.store(false, Relaxed);
         self.queued
             .extend(self.divided_split.take().map(|split| InputElement::Split(SplitChange::Rows(split))));
@@ -294,7 +295,8 @@ impl SourceInput {
             }
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
-                self.batch_size.taken(batch.num_rows(), Instant::now().into_std());
+                let has_backlog = !self.reader.has_caught_up() && self.reader.backlog_rows() > Some(0);
+                self.batch_size.taken(batch.num_rows(), has_backlog, Instant::now().into_std());
                 if self.batch_size.is_within_batch() {
                     self.divided_split = Some(split);
                     self.counters.is_within_batch.store(true, Relaxed);
@@ -355,9 +357,14 @@ impl SourceInput {
         let Some(timeout) = self.idle_timeout else { return };
         let now = Instant::now();
         for (split, activity) in self.splits.iter_mut().filter(|(_, activity)| !activity.idle) {
-            if activity.last + timeout <= now {
+            if activity.last + timeout > now {
+                continue;
+            }
+            if self.reader.may_be_idle(*split) {
                 activity.idle = true;
                 self.queued.push_back(InputElement::Split(SplitChange::Idle(*split)));
+            } else {
+                activity.last = now;
             }
         }
     }
