@@ -350,7 +350,15 @@ fn a_slow_job_names_its_bottleneck() {
     );
     assert_has(&cluster.finding(&skewed, "skew"), &["Sink: narrow", "the others 0 on average"]);
     assert_has(&cluster.finding(&skewed, "checkpoints-fail"), &["not complete within 100ms"]);
-    cluster.finding(&even, "checkpoints-slow");
+
+    // No barrier passes between the rows that one input row gives.
+    let multiplying = format!(
+        "SET 'parallelism.default' = '1'; {checkpoints}
+         CREATE TABLE flood (word STRING) WITH ('connector' = 'datagen', 'fields.word.length' = '1');
+         CREATE TABLE narrow (word STRING) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '200');
+         INSERT INTO narrow SELECT w FROM flood, UNNEST(SPLIT(REPEAT(word || ',', 5000), ',')) AS t(w);"
+    );
+    cluster.finding(&submit(site, &multiplying), "checkpoints-slow");
 }
 
 #[test]

@@ -38,7 +38,8 @@ impl BatchLimit {
         batch: RecordBatch,
         skipped: u64,
     ) -> impl Iterator<Item = (u64, RecordBatch)> + Send + use<> {
-        let (limit, rows) = (self.clone(), batch.num_rows());
+        let limit = self.clone();
+        let rows = batch.num_rows();
         let uncounted = if rows <= UNDIVIDED_ROWS_MAX { rows } else { skipped as usize };
         let mut rest = Some((0_usize, batch));
         std::iter::from_fn(move || {

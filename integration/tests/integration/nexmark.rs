@@ -143,10 +143,11 @@ async fn explain(mode: &str, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_fields_that_a_query_reads_are_generated() {
-    for mode in ["BATCH", "STREAMING"] {
+    // The watermark needs the time of every event.
+    let with_times = "event_type, person(dateTime), auction(dateTime), bid(auction, dateTime, price)";
+    for (mode, columns) in [("BATCH", "bid(auction, price)"), ("STREAMING", with_times)] {
         let text = explain(mode, "SELECT auction, price FROM bid WHERE price > 7").await;
-        let time = if mode == "BATCH" { "" } else { "dateTime, " };
-        assert!(text.contains(&format!("columns=[bid(auction, {time}price)]")), "{mode}: {text}");
+        assert!(text.contains(&format!("columns=[{columns}]")), "{mode}: {text}");
     }
     let whole = explain("BATCH", "SELECT bid, person.id FROM events").await;
     assert!(whole.contains("columns=[person(id), bid]"), "{whole}");

@@ -1,4 +1,4 @@
-//! Makes sure that a pipelined producer learns when a batch consumer wants no more of its rows.
+//! Makes sure that a pipelined producer learns when a consumer wants no more of its rows.
 //!
 //! Dropping a stream closes the producer's queue only if the stream has taken it. A producer whose queue
 //! nobody takes would stall once that is full, and with it all its other consumers.

@@ -132,7 +132,9 @@ impl InputGates {
             return internal_err!("edge {edge} is blocking, and has no events");
         }
         self.opened.lock().extend(gate.producers.iter().map(|producer| producer.id));
-        Ok(self.producers(gate, &gate.producers, schema, first_rows).collect())
+        let producers = self.producers(gate, &gate.producers, schema, first_rows);
+        // A task that had finished in its checkpoint never reads them.
+        Ok(producers.map(|events| ProducerStream::new(events).boxed()).collect())
     }
 
     /// Tells the pipelined producers that a finished task has never opened that it wants no rows. A join with
