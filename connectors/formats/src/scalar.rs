@@ -3,7 +3,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use arrow::{
-    array::{Array as _, ArrayRef, BinaryBuilder, BooleanBuilder, NullArray, PrimitiveArray},
+    array::{Array as _, ArrayRef, AsArray as _, BinaryBuilder, BooleanBuilder, NullArray, PrimitiveArray},
     buffer::{BooleanBuffer, NullBuffer},
     compute::{
         CastOptions, cast_with_options,
@@ -81,6 +81,17 @@ pub trait ScalarBuilder: Send {
     fn extend(&mut self, _text: &str, _cells: &[Cell]) -> usize {
         0
     }
+
+    /// Makes room for a column like `last`, which saves copying the values as they grow.
+    fn reserve_like(&mut self, _last: &ArrayRef) {}
+}
+
+/// A builder holds no more than this in a buffer that it may never fill.
+const RESERVED_BYTES_MAX: usize = 1 << 20;
+
+/// Returns how many values of `T` to reserve after a batch that had `count`.
+fn capacity_after<T>(count: usize) -> usize {
+    (count + count / 8).min(RESERVED_BYTES_MAX / size_of::<T>())
 }
 
 /// Creates the builder for a column of `data_type`.
@@ -242,6 +253,10 @@ where
         self.values.push(T::Native::default());
     }
 
+    fn reserve_like(&mut self, last: &ArrayRef) {
+        self.values.reserve(capacity_after::<T::Native>(last.len()));
+    }
+
     fn finish(mut self: Box<Self>) -> Result<ArrayRef, ArrowError> {
         self.values.shrink_to_fit();
         let nulls = self.nulls.finish(self.values.len());
@@ -325,6 +340,13 @@ impl ScalarBuilder for Strings {
     fn push_null(&mut self) {
         self.nulls.set(self.values.len());
         self.values.push_empty();
+    }
+
+    fn reserve_like(&mut self, last: &ArrayRef) {
+        self.values.reserve(capacity_after::<u128>(last.len()));
+        if let Some(buffer) = last.as_string_view_opt().and_then(|strings| strings.data_buffers().first()) {
+            self.values.reserve_bytes(capacity_after::<u8>(buffer.len()));
+        }
     }
 
     fn finish(self: Box<Self>) -> Result<ArrayRef, ArrowError> {

@@ -35,6 +35,11 @@ impl Views {
         self.views.reserve(strings);
     }
 
+    /// Makes room for strings that are too long to be inline.
+    pub fn reserve_bytes(&mut self, bytes: usize) {
+        self.open.reserve(bytes);
+    }
+
     /// Appends `text[start..end]`.
     #[inline(always)]
     pub fn push(&mut self, text: &str, start: usize, end: usize) {

@@ -28,6 +28,9 @@ use crate::{
     scalar::{self, Cell, ScalarBuilder, Spelling},
 };
 
+/// A shorter column grows in so few steps that reserving room saves nothing.
+const RESERVED_ROWS_MIN: usize = 256;
+
 /// The table's rules for values.
 #[derive(Debug)]
 pub struct Rules {
@@ -267,7 +270,11 @@ impl Column {
         let finish = |offsets| replace(offsets, OffsetBufferBuilder::new(0)).finish();
         Ok(match &mut self.values {
             Values::Scalar(values) => {
-                replace(values, scalar::builder(self.field.data_type(), spelling)).finish()?
+                let column = replace(values, scalar::builder(self.field.data_type(), spelling)).finish()?;
+                if column.len() >= RESERVED_ROWS_MIN {
+                    values.reserve_like(&column);
+                }
+                column
             }
             Values::Row(fields, row) => {
                 let columns = with_null_rows(row.finish(spelling)?, nulls.as_ref())?;

@@ -69,3 +69,13 @@ fn a_record_does_not_go_on_in_the_next() {
         assert_eq!(decode(&[RECORD, &RECORD[..end], &RECORD[end + 1..]]), decode(&[&RECORD[..end]]));
     }
 }
+
+#[test]
+fn a_batch_does_not_keep_the_room_reserved_after_a_larger_one() {
+    let record: &[u8] = br#"{"r":{"i":1,"s":"too long to be inline"}}"#;
+    let mut decoder = decoder(row(0), false);
+    let [before, _, after] =
+        [1, 1000, 1].map(|rows| decoder.decode_each(&vec![record; rows], |_, _| Ok(())).unwrap());
+    assert_eq!(before, after);
+    assert_eq!(before.get_array_memory_size(), after.get_array_memory_size());
+}
