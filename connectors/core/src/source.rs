@@ -93,9 +93,9 @@ pub trait SourceReader: Send {
     /// should then read nothing until [`FetchInterval::next_fetch`].
     fn set_fetch_interval(&mut self, _interval: FetchInterval) {}
 
-    /// Returns whether the idle timeout applies to a split. It must not while the split's rows wait behind those
-    /// of other splits, because they would then be late.
-    fn may_be_idle(&self, _split: u32) -> bool {
+    /// Returns whether a split that has emitted no rows for `timeout` had none for that long. Rows may have waited
+    /// behind other splits or under backpressure, and would be late if the split became idle.
+    fn may_be_idle(&self, _split: u32, _timeout: Duration) -> bool {
         true
     }
 

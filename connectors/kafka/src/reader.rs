@@ -1,6 +1,9 @@
 //! The Kafka source reader: decodes the records that the poller fetches, and tracks each partition's offset.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::{
+    collections::{HashMap, HashSet, VecDeque},
+    time::Duration,
+};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -13,7 +16,7 @@ use thalweg_connector_core::{
     source::{FetchInterval, OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::table::TableDescriptor;
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
     client::Client,
@@ -57,8 +60,8 @@ struct Split {
     next: i64,
     stop: Option<i64>,
     ended: bool,
-    /// Whether the latest records gave no rows, as aborted or malformed ones do.
-    is_skipping: bool,
+    /// When the first and the last records since the latest row were skipped, as aborted or malformed ones are.
+    skipped: Option<(Instant, Instant)>,
 }
 
 impl Split {
@@ -198,7 +201,7 @@ impl KafkaReader {
         for Range { partition, start, stop } in ranges {
             let number = self.splits.len();
             self.partitions.insert(partition.clone());
-            self.splits.push(Split { partition, next: start, stop, ended: false, is_skipping: false });
+            self.splits.push(Split { partition, next: start, stop, ended: false, skipped: None });
             self.pending.push_back(Pending::Begin(number));
         }
     }
@@ -212,7 +215,11 @@ impl KafkaReader {
                 self.lag = lag;
                 let mut malformed = Vec::new();
                 let batch = self.rows.decode(&records, &mut malformed)?;
-                self.splits[split].is_skipping = batch.num_rows() == 0;
+                let skipped = self.splits[split].skipped.take();
+                if batch.num_rows() == 0 {
+                    let now = Instant::now();
+                    self.splits[split].skipped = Some((skipped.map_or(now, |(first, _)| first), now));
+                }
                 self.pending.push_back(match batch.num_rows() {
                     0 => Pending::Advance { split, next },
                     _ => Pending::Rows { split, batch, next },
@@ -296,10 +303,12 @@ impl SourceReader for KafkaReader {
         self.lag == Some(0)
     }
 
-    fn may_be_idle(&self, split: u32) -> bool {
+    fn may_be_idle(&self, split: u32, timeout: Duration) -> bool {
         let number = split as usize;
         self.splits.get(number).is_none_or(|split| {
-            split.is_skipping || self.idle_offsets.lock().get(&number) == Some(&split.next)
+            let idle = self.idle_offsets.lock().get(&number).copied();
+            idle.is_some_and(|(offset, empty_for)| offset == split.next && empty_for >= timeout)
+                || split.skipped.is_some_and(|(first, last)| last - first >= timeout)
         })
     }
 

@@ -10,6 +10,7 @@ mod recovery;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
+    time::Duration,
 };
 
 use krafka::{
@@ -30,7 +31,7 @@ use tokio::{
 };
 
 use self::{
-    partition::{Partition, Step},
+    partition::{Partition, Step, TopicId},
     recovery::Retries,
     requests::FetchSettings,
 };
@@ -51,8 +52,9 @@ pub enum Fetched {
     Logs { logs: Vec<(usize, FetchedLog)>, lag: Option<u64> },
 }
 
-/// The offsets of the partitions whose latest fetch has failed or found no more records, by their numbers.
-pub type IdleOffsets = Arc<Mutex<BTreeMap<usize, i64>>>;
+/// The partitions that have no more records or keep failing, by their numbers. Each has its offset, and the time
+/// for which it is known to have had no records.
+pub type IdleOffsets = Arc<Mutex<BTreeMap<usize, (i64, Duration)>>>;
 
 /// Fetches from the brokers and forwards their responses over a channel.
 pub struct Poller {
@@ -78,9 +80,24 @@ pub struct Poller {
 
 /// The outcome of something that the poller has waited for.
 enum Completed {
-    Fetch { broker: i32, numbers: Vec<usize>, response: Result<FetchResponse, KrafkaError> },
-    Validation { number: usize, leader_epoch: i32, end: Result<Option<i64>, KrafkaError> },
-    MetadataRefresh { numbers: Vec<usize> },
+    Fetch {
+        broker: i32,
+        numbers: Vec<usize>,
+        response: Result<FetchResponse, KrafkaError>,
+        received: Instant,
+    },
+    Recreation {
+        number: usize,
+        topic_id: TopicId,
+    },
+    Validation {
+        number: usize,
+        leader_epoch: i32,
+        end: Result<Option<i64>, KrafkaError>,
+    },
+    MetadataRefresh {
+        numbers: Vec<usize>,
+    },
     DiscoveryInterval(Subtask),
 }
 
@@ -148,11 +165,11 @@ impl Poller {
             self.send_requests().await?;
             let Some(completed) = self.running.join_next().await else { return Ok(()) };
             match completed.map_err(|error| Error::Internal(format!("a request to Kafka failed: {error}")))? {
-                Completed::Fetch { broker, numbers, response } => {
+                Completed::Fetch { broker, numbers, response, received } => {
                     self.fetching.remove(&broker);
                     self.release(&numbers);
                     match response {
-                        Ok(response) => self.handle_response(broker, &numbers, response).await?,
+                        Ok(response) => self.handle_response(broker, &numbers, response, received).await?,
                         Err(error) => self.retry_or_fail(numbers, error).await?,
                     }
                 }
@@ -160,6 +177,9 @@ impl Poller {
                     Ok(end) => self.handle_validation(number, leader_epoch, end)?,
                     Err(error) => self.retry_or_fail(vec![number], error).await?,
                 },
+                Completed::Recreation { number, topic_id } => {
+                    self.handle_recreation(number, topic_id).await?
+                }
                 Completed::MetadataRefresh { numbers } => self.release(&numbers),
                 Completed::DiscoveryInterval(subtask) => {
                     let found = self.discover(subtask).await?;
@@ -188,12 +208,15 @@ impl Poller {
             }
             let index = partition.id.partition;
             let topic = metadata.topic_arc(&partition.id.topic);
-            match topic
-                .and_then(|topic| Some(partition.step(topic.leader(index)?, topic.leader_epoch(index))))
-            {
+            match topic.and_then(|topic| {
+                Some(partition.step(topic.topic_id, topic.leader(index)?, topic.leader_epoch(index)))
+            }) {
                 None => leaderless.push(number),
                 Some(Step::Fetch { broker }) if self.fetching.contains(&broker) => continue,
                 Some(Step::Fetch { broker }) => by_broker.entry(broker).or_default().push(number),
+                Some(Step::Reset { topic_id }) => {
+                    self.running.spawn(async move { Completed::Recreation { number, topic_id } });
+                }
                 Some(Step::Validate { fetched_epoch, leader_epoch }) => {
                     let kafka = self.client.kafka.clone();
                     let id = Arc::clone(&partition.id);
@@ -229,11 +252,19 @@ impl Poller {
             if let Some(due) = due {
                 sleep_until(due).await;
             }
-            Completed::Fetch { broker, numbers, response: requests::fetch(&kafka, broker, &request).await }
+            let response = requests::fetch(&kafka, broker, &request).await;
+            Completed::Fetch { broker, numbers, response, received: Instant::now() }
         });
     }
 
-    async fn handle_response(&mut self, broker: i32, asked: &[usize], response: FetchResponse) -> Result<()> {
+    /// Under backpressure, the response may have been `received` long ago.
+    async fn handle_response(
+        &mut self,
+        broker: i32,
+        asked: &[usize],
+        response: FetchResponse,
+        received: Instant,
+    ) -> Result<()> {
         let now = Instant::now();
         let mut first_with_bytes = None;
         for topic in response.responses {
@@ -251,7 +282,7 @@ impl Poller {
                 let partition = &mut self.partitions[number];
                 let log = partition.advance(answer, &self.settings, now);
                 if log.is_none() && partition.is_at_end() {
-                    self.idle_offsets.lock().insert(number, partition.next);
+                    self.idle_offsets.lock().insert(number, (partition.next, partition.empty_for(received)));
                 } else {
                     self.idle_offsets.lock().remove(&number);
                 }

@@ -1,6 +1,6 @@
 //! What the poller knows of one partition: where to fetch next, and from which broker.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use krafka::{__private::protocol::FetchPartitionResponse, consumer::TopicPartition};
@@ -12,8 +12,18 @@ use crate::{
     offsets::Range,
 };
 
+/// Tells a topic from an earlier one with its name (KIP-516).
+pub type TopicId = [u8; 16];
+/// What the metadata has for brokers before 2.8.
+const NO_TOPIC_ID: TopicId = [0; 16];
+
 pub struct Partition {
     pub id: Arc<TopicPartition>,
+    /// The topic in which `next` is an offset.
+    pub topic_id: Option<TopicId>,
+    /// The topic before the last reset, which a broker with stale metadata may still report.
+    pub deleted_topic_id: Option<TopicId>,
+    assigned: Instant,
     /// The next offset to fetch.
     pub next: i64,
     stop: Option<i64>,
@@ -38,6 +48,10 @@ pub enum Step {
     Fetch {
         broker: i32,
     },
+    /// The topic was deleted and created again, so the offset means nothing.
+    Reset {
+        topic_id: TopicId,
+    },
     /// A new leader may lack records that were fetched from the old one.
     Validate {
         fetched_epoch: i32,
@@ -49,6 +63,9 @@ impl Partition {
     pub fn new(range: &Range) -> Self {
         Self {
             id: Arc::new(range.partition.clone()),
+            topic_id: None,
+            deleted_topic_id: None,
+            assigned: Instant::now(),
             next: range.start,
             stop: range.stop,
             end: None,
@@ -69,13 +86,25 @@ impl Partition {
         self.end.is_none_or(|end| self.next >= end)
     }
 
+    /// Returns how long the partition had been without records when an empty response was `received`.
+    pub fn empty_for(&self, received: Instant) -> Duration {
+        received.saturating_duration_since(self.served.unwrap_or(self.assigned))
+    }
+
     /// Returns the offsets left to fetch, once they are known.
     pub fn lag(&self) -> Option<u64> {
         Some(u64::try_from(self.stop.or(self.end)?.saturating_sub(self.next)).unwrap_or(0))
     }
 
     /// Decides on the next request, given the cluster's metadata.
-    pub fn step(&mut self, leader: i32, epoch: Option<i32>) -> Step {
+    pub fn step(&mut self, topic_id: TopicId, leader: i32, epoch: Option<i32>) -> Step {
+        if topic_id == NO_TOPIC_ID {
+            self.topic_id = None;
+        } else if self.next == 0 || self.topic_id.is_none() {
+            self.topic_id = Some(topic_id);
+        } else if ![self.topic_id, self.deleted_topic_id].contains(&Some(topic_id)) {
+            return Step::Reset { topic_id };
+        }
         if epoch != self.leader_epoch
             && let Some((fetched_epoch, leader_epoch)) = self.fetched_epoch.zip(epoch)
         {
@@ -134,7 +163,7 @@ mod tests {
     #[test]
     fn a_new_leader_is_asked_about_the_fetched_records() {
         let (mut partition, settings) = partition();
-        assert_eq!(partition.step(1, Some(4)), Step::Fetch { broker: 1 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), Step::Fetch { broker: 1 });
         let mut batch = RecordBatch::new();
         batch.partition_leader_epoch = 3;
         let mut answer = FetchPartitionResponse::default();
@@ -143,10 +172,25 @@ mod tests {
         answer.high_watermark = 9;
         assert_eq!(partition.advance(answer, &settings, Instant::now()).unwrap().offsets, 0..1);
         assert_eq!(partition.lag(), Some(4));
-        assert_eq!(partition.step(1, Some(4)), Step::Fetch { broker: 1 });
-        assert_eq!(partition.step(2, Some(5)), Step::Validate { fetched_epoch: 3, leader_epoch: 5 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), Step::Fetch { broker: 1 });
+        assert_eq!(
+            partition.step(NO_TOPIC_ID, 2, Some(5)),
+            Step::Validate { fetched_epoch: 3, leader_epoch: 5 }
+        );
         partition.seek(0);
-        assert_eq!(partition.step(2, Some(5)), Step::Fetch { broker: 2 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 2, Some(5)), Step::Fetch { broker: 2 });
+    }
+
+    #[test]
+    fn a_new_topic_id_resets_any_offset_but_zero() {
+        let (mut partition, _) = partition();
+        partition.deleted_topic_id = Some([9; 16]);
+        for (offset, id, resets) in
+            [(5, 0, false), (5, 1, false), (5, 9, false), (5, 2, true), (0, 2, false), (5, 2, false)]
+        {
+            partition.seek(offset);
+            assert_eq!(matches!(partition.step([id; 16], 1, None), Step::Reset { .. }), resets);
+        }
     }
 
     #[test]
@@ -159,7 +203,7 @@ mod tests {
             let mut answer = FetchPartitionResponse::default();
             answer.preferred_read_replica = named;
             partition.advance(answer, &settings, now);
-            assert_eq!(partition.step(1, None), Step::Fetch { broker });
+            assert_eq!(partition.step(NO_TOPIC_ID, 1, None), Step::Fetch { broker });
         }
     }
 }

@@ -9,10 +9,10 @@ use krafka::{
     consumer::{AutoOffsetReset, TopicPartition},
     error::ErrorCode,
 };
-use thalweg_connector_core::error::Result;
+use thalweg_connector_core::error::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Completed, Poller};
+use super::{Completed, Poller, partition::TopicId};
 use crate::{
     client::{RETRY_DELAY, failed, is_missing},
     offsets, topics,
@@ -51,10 +51,31 @@ impl Poller {
             let reason = format!("Fetch was refused for partition {} of topic `{}`", id.partition, id.topic);
             return self.retry_or_fail(vec![number], KrafkaError::broker(code, reason)).await;
         }
+        let error = offsets::out_of_range(&id.topic, id.partition, partition.next);
+        self.reset_or_fail(number, error).await
+    }
+
+    /// Moves a partition to the new topic that has its topic's name.
+    pub(super) async fn handle_recreation(&mut self, number: usize, topic_id: TopicId) -> Result<()> {
+        let partition = &mut self.partitions[number];
+        partition.is_busy = false;
+        partition.deleted_topic_id = partition.topic_id.replace(topic_id);
+        let topic = &partition.id.topic;
+        tracing::warn!("topic `{topic}` was recreated");
+        let error = Error::Invalid(format!(
+            "topic `{topic}` was recreated while it was read, so its offsets are no longer valid; start the job \
+             without its old state"
+        ));
+        self.reset_or_fail(number, error).await
+    }
+
+    /// Applies `auto.offset.reset`, or returns `error` if that is `none`.
+    async fn reset_or_fail(&mut self, number: usize, error: Error) -> Result<()> {
+        let id = &*self.partitions[number].id;
         let spec = match self.client.properties.offset_reset() {
             Some(AutoOffsetReset::Earliest) => OffsetSpec::Earliest,
             Some(_) => OffsetSpec::Latest,
-            None => return Err(offsets::out_of_range(&id.topic, id.partition, partition.next)),
+            None => return Err(error),
         };
         let found = offsets::list_offsets(&self.client, std::slice::from_ref(id), spec).await?;
         let offset = *found.get(id).ok_or_else(|| offsets::unknown_offset(id))?;
@@ -102,9 +123,13 @@ impl Poller {
         }
         self.refresh_metadata(numbers.clone());
         for number in numbers {
-            self.partitions[number].is_failing = true;
-            self.partitions[number].replica = None;
-            self.idle_offsets.lock().insert(number, self.partitions[number].next);
+            let partition = &mut self.partitions[number];
+            // One failure may only mean that the leader has changed.
+            if partition.is_failing {
+                self.idle_offsets.lock().insert(number, (partition.next, Duration::MAX));
+            }
+            partition.is_failing = true;
+            partition.replica = None;
         }
         Ok(())
     }

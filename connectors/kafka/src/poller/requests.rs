@@ -61,9 +61,12 @@ impl FetchSettings {
     pub fn request(&self, all: &[Partition], numbers: &[usize]) -> FetchRequest {
         let bytes = self.partition_bytes.unwrap_or((SHARED_BYTES / all.len()).max(PARTITION_BYTES) as i32);
         let mut request = self.request.clone();
-        for run in numbers.chunk_by(|a, b| all[*a].id.topic == all[*b].id.topic) {
+        for run in numbers
+            .chunk_by(|a, b| all[*a].id.topic == all[*b].id.topic && all[*a].topic_id == all[*b].topic_id)
+        {
             let mut of_topic = FetchTopicRequest::default();
             of_topic.topic.clone_from(&all[run[0]].id.topic);
+            of_topic.topic_id = all[run[0]].topic_id;
             for partition in run.iter().map(|number| &all[*number]) {
                 let mut of_partition = FetchPartitionRequest::default();
                 of_partition.partition = partition.id.partition;
@@ -80,7 +83,14 @@ impl FetchSettings {
 
 pub async fn fetch(kafka: &Kafka, broker: i32, request: &FetchRequest) -> Result<FetchResponse, KrafkaError> {
     let broker = kafka_metadata(kafka).get_broker_connection(broker).await?;
-    let response: FetchResponse = call(&broker, ApiKey::Fetch, 4..=12, request).await?;
+    // Version 13 has topic ids in place of names, so the broker refuses it for a recreated topic.
+    let version_max = if request.topics.iter().all(|topic| topic.topic_id.is_some()) { 13 } else { 12 };
+    let mut response: FetchResponse = call(&broker, ApiKey::Fetch, 4..=version_max, request).await?;
+    for topic in response.responses.iter_mut().filter(|topic| topic.topic_id.is_some()) {
+        if let Some(asked) = request.topics.iter().find(|asked| asked.topic_id == topic.topic_id) {
+            topic.topic.clone_from(&asked.topic);
+        }
+    }
     match response.error_code {
         ErrorCode::None => Ok(response),
         code => Err(KrafkaError::broker(code, "Fetch was refused")),

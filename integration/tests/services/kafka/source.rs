@@ -315,5 +315,29 @@ async fn a_partition_whose_records_wait_is_not_idle() {
     let table = table("waiting", &[("properties.fetch.max.bytes", "1")]);
     let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
     take(reader.as_mut(), 1).await.unwrap();
-    assert_eq!([0, 1, 2].map(|split| reader.may_be_idle(split)), [false, false, true]);
+    assert_eq!([0, 1, 2].map(|split| reader.may_be_idle(split, Duration::ZERO)), [false, false, true]);
+    assert!(!reader.may_be_idle(2, Duration::from_secs(3600)), "no fetch has found it empty for that long");
+}
+
+#[tokio::test]
+async fn a_recreated_topic_is_not_read_from_the_old_offset() {
+    for reset in ["none", "earliest"] {
+        let topic = format!("recreated-{reset}");
+        let topics = numbers(&topic, 1, 1).await;
+        for n in 1..6 {
+            write_numbers(&topics, &topic, 1, n..n + 1).await;
+        }
+        // With one record in each fetch, backpressure stops the fetches until the new topic is longer.
+        let table =
+            table(&topic, &[("properties.fetch.max.bytes", "1"), ("properties.auto.offset.reset", reset)]);
+        let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
+        take(reader.as_mut(), 1).await.unwrap();
+        topics.delete(&topic).await.unwrap();
+        numbers(&topic, 1, 20).await;
+        let rows = take(reader.as_mut(), 10).await;
+        match reset {
+            "none" => assert!(rows.unwrap_err().to_string().contains("was recreated while it was read")),
+            _ => assert!(rows.unwrap().iter().any(|row| row == "0")),
+        }
+    }
 }

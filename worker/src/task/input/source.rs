@@ -34,6 +34,8 @@ const NO_SPLIT_TIMEOUT: Duration = Duration::from_secs(1);
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// A reader that pauses this long after a part of a batch had no more rows.
 const NEXT_PART_TIMEOUT: Duration = Duration::from_millis(2);
+/// How often to ask a reader again whether a split may be idle.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reads one subtask's splits of a source.
 pub struct SourceInput {
@@ -360,11 +362,11 @@ impl SourceInput {
             if activity.last + timeout > now {
                 continue;
             }
-            if self.reader.may_be_idle(*split) {
+            if self.reader.may_be_idle(*split, timeout) {
                 activity.idle = true;
                 self.queued.push_back(InputElement::Split(SplitChange::Idle(*split)));
             } else {
-                activity.last = now;
+                activity.last = now - timeout.saturating_sub(IDLE_CHECK_INTERVAL);
             }
         }
     }
