@@ -1,6 +1,10 @@
 //! Chooses the row groups of a file that a scan reads, by the split's range and by their statistics.
 
-use std::{collections::VecDeque, slice, sync::Arc};
+use std::{
+    collections::VecDeque,
+    slice,
+    sync::{Arc, LazyLock},
+};
 
 use arrow::{
     array::{ArrayRef, make_comparator},
@@ -42,8 +46,8 @@ pub struct RowGroups {
     stored: SchemaRef,
     waiting: VecDeque<usize>,
     pruning: Option<Pruning>,
-    /// DataFusion's pruning counts in these.
-    metrics: ParquetFileMetrics,
+    /// DataFusion's pruning counts in these. They are costly to create for each small file.
+    metrics: LazyLock<ParquetFileMetrics>,
     skipped: Count,
 }
 
@@ -72,7 +76,8 @@ impl RowGroups {
                 generation,
             }
         });
-        let metrics = ParquetFileMetrics::new(0, "", &Default::default());
+        let new_metrics: fn() -> ParquetFileMetrics = || ParquetFileMetrics::new(0, "", &Default::default());
+        let metrics = LazyLock::new(new_metrics);
         let mut groups =
             Self { footer, stored, waiting: VecDeque::new(), pruning, metrics, skipped: Count::new() };
         groups.waiting = groups.matching(groups.footer.row_groups(), range).into();
@@ -81,7 +86,9 @@ impl RowGroups {
 
     /// Counts in `skipped` the groups that their statistics have ruled out, and will rule out.
     pub fn counting(self, skipped: Count) -> Self {
-        skipped.add(self.metrics.row_groups_pruned_statistics.pruned());
+        if self.pruning.is_some() {
+            skipped.add(self.metrics.row_groups_pruned_statistics.pruned());
+        }
         Self { skipped, ..self }
     }
 

@@ -29,6 +29,11 @@ use super::{
     values::Layout,
 };
 
+/// Batches of many columns have fewer rows, so that their buffers are reused and stay in the CPU's cache.
+const BATCH_VALUES_MAX: usize = 1 << 20;
+/// With fewer rows, the fixed cost of each array outweighs that gain.
+const WIDE_BATCH_ROWS_MIN: usize = 1024;
+
 /// Reads some columns of one file.
 pub struct Decoder {
     /// The columns that are read: first those of `projected`, then those that are only checked.
@@ -139,6 +144,7 @@ impl Decoder {
     /// Applies the conditions to up to `rows` rows, and returns how many pass.
     pub fn select(&mut self, group: &mut RowGroup, rows: usize) -> Result<usize> {
         let rows_left = group.rows_left();
+        let rows = rows.min((BATCH_VALUES_MAX / self.leaves.len().max(1)).max(WIDE_BATCH_ROWS_MIN));
         let window = group.unread.start..group.unread.start + rows.min(rows_left);
         group.unread.start = window.end;
         self.selection.reset(window.len());

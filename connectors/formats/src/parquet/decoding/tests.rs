@@ -195,3 +195,20 @@ fn damaged_pages_give_an_error_or_valid_arrays() {
     }
     assert!(errors > 100, "{errors}");
 }
+
+#[test]
+fn a_batch_of_many_columns_has_fewer_rows() {
+    let column: ArrayRef = Arc::new(BooleanArray::from(vec![true; 1_100]));
+    let columns = (0..1_024).map(|at| (format!("c{at}"), Arc::clone(&column)));
+    let table = RecordBatch::try_from_iter(columns).unwrap();
+    let file = write(&table, WriterProperties::builder());
+    assert_eq!(decode(&file, &file, &[], 8_192).unwrap().unwrap().columns(), table.columns());
+
+    let metadata = ArrowReaderMetadata::load(&file, Default::default()).unwrap();
+    let schema = table.schema();
+    let columns = schema.fields().iter().map(|field| col(field.name(), &schema).unwrap()).collect();
+    let mut decoder =
+        Decoder::new(metadata.metadata(), &schema, vec![], columns, table.schema()).unwrap().unwrap();
+    let mut group = decoder.start(metadata.metadata().row_group(0), vec![]).unwrap();
+    assert_eq!(decoder.select(&mut group, 8_192).unwrap(), 1_024);
+}
