@@ -35,7 +35,7 @@ use super::{
     linear_sums, match_recognize, moving_aggregates, nested_pruning, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
     shared_queries::SharedQueries,
-    volatile_operands,
+    single_pass, volatile_operands,
 };
 use crate::{
     bind::{BoundOperator, WIDE_COLUMNS_MIN},
@@ -139,6 +139,11 @@ fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
 }
 
 fn apply_rules(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    if single_pass::is_enough(plan)? {
+        let mut state = state.clone();
+        state.config_mut().options_mut().optimizer.max_passes = 1;
+        return state.optimize(plan);
+    }
     if recursion::find(plan)?.is_none() {
         return state.optimize(plan);
     }

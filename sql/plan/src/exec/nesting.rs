@@ -8,12 +8,18 @@ use datafusion::{
     common::{DataFusionError, Result, plan_err},
     physical_plan::ExecutionPlan,
 };
-use prost::Message;
+use prost::{
+    Message,
+    encoding::{WireType, decode_key, decode_varint},
+};
 
 use super::splits::{self, Scan};
 
 /// Operators and types that nest no deeper than this together leave most of the limit to expressions.
 const DEPTH_HARMLESS: usize = 16;
+
+/// A message that nests no deeper than this needs no trial decoding.
+const MESSAGE_DEPTH_SAFE: usize = 90;
 
 /// A task decodes and polls its operators recursively, so its stack limits their depth.
 const OPERATOR_DEPTH_MAX: usize = 512;
@@ -27,7 +33,30 @@ pub(super) fn encode_decodable<M: Message + Default>(
     plan: &Arc<dyn ExecutionPlan>,
 ) -> Result<Vec<u8>> {
     let bytes = message.encode_to_vec();
-    if M::decode(bytes.as_slice()).is_ok() { Ok(bytes) } else { too_deep(plan) }
+    let is_decodable = !may_nest(&bytes, MESSAGE_DEPTH_SAFE) || M::decode(bytes.as_slice()).is_ok();
+    if is_decodable { Ok(bytes) } else { too_deep(plan) }
+}
+
+/// Returns whether the message may have `levels` levels of messages in it. A string can look like one.
+fn may_nest(mut bytes: &[u8], levels: usize) -> bool {
+    levels == 0 || std::iter::from_fn(|| next_field(&mut bytes)).any(|field| may_nest(field, levels - 1))
+}
+
+/// Removes the first field and returns its content, which is empty for a varint.
+fn next_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    if bytes.is_empty() {
+        return None;
+    }
+    let size = match decode_key(&mut *bytes).ok()?.1 {
+        WireType::Varint => decode_varint(&mut *bytes).map(|_| 0).ok()?,
+        WireType::ThirtyTwoBit => 4,
+        WireType::SixtyFourBit => 8,
+        WireType::LengthDelimited => usize::try_from(decode_varint(&mut *bytes).ok()?).ok()?,
+        WireType::StartGroup | WireType::EndGroup => return None,
+    };
+    let (field, rest) = bytes.split_at_checked(size)?;
+    *bytes = rest;
+    Some(field)
 }
 
 /// Recovers the error of [`encode_decodable`] for one of our nodes, which DataFusion buries in a dump of it.
@@ -87,5 +116,26 @@ fn type_depth(data_type: &DataType) -> usize {
             1 + fields.iter().map(|field| type_depth(field.data_type())).max().unwrap_or_default()
         }
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn levels_are_found_behind_fields_of_each_wire_type() {
+        let others = [
+            (-1_i64).encode_to_vec(),
+            1_f32.encode_to_vec(),
+            1_f64.encode_to_vec(),
+            "one".to_owned().encode_to_vec(),
+        ];
+        let mut message: Vec<u8> = Vec::new();
+        for levels in 1..=100 {
+            message = [others.concat(), message.encode_to_vec()].concat();
+            assert!(may_nest(&message, levels));
+            assert!(!may_nest(&message, levels + 1));
+        }
     }
 }

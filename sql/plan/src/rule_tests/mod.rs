@@ -3,6 +3,7 @@
 mod early_aggregates;
 mod inner_joins;
 mod partition_totals;
+mod union_inputs;
 
 use std::sync::Arc;
 

@@ -16,6 +16,7 @@ mod partitionwise_union;
 mod rebalanced_scans;
 mod runtime_filters;
 mod shared_aggregates;
+mod union_inputs;
 mod unmatched_build_rows;
 
 use std::sync::Arc;
@@ -123,6 +124,7 @@ pub fn logical_rules() -> Vec<LogicalRule> {
 /// Returns the physical rules for a plan that runs in one process.
 pub fn physical_rules() -> Vec<Rule> {
     let mut rules = common_rules();
+    rules.insert(rules.len().min(before_requirements(&rules) + 1), Arc::new(union_inputs::UnionInputs));
     let last_pushdown = rules.iter().rposition(|rule| rule.name().starts_with("FilterPushdown"));
     rules.insert(last_pushdown.unwrap_or(rules.len()), Arc::new(SharedAggregates));
     rules

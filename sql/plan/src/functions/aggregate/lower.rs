@@ -181,6 +181,9 @@ fn form(call: &Expr, all: &[Expr], input: &LogicalPlan) -> Result<Option<Expr>> 
             let form = forms::lowered(&Call::Group(&unordered), input.schema())?;
             Ok(Some(form.unwrap_or(Expr::AggregateFunction(unordered))))
         }
+        Expr::AggregateFunction(call) if call.params.order_by.is_empty() => {
+            forms::lowered(&Call::Group(call), input.schema())
+        }
         Expr::AggregateFunction(call) => {
             let others = all.iter().filter_map(|other| match unaliased(other) {
                 Expr::AggregateFunction(other) => Some(other),
