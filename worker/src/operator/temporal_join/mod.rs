@@ -4,6 +4,7 @@
 //! Left rows are buffered until the watermark passes them. `versions` keeps the right rows by key, sorted by
 //! start time, until no future left row can need them. `spill` moves versions to disk.
 
+mod history;
 mod versions;
 mod operator;
 mod spill;

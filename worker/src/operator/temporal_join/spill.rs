@@ -7,7 +7,7 @@
 //! incremental checkpoints.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{HashMap, HashSet},
     sync::Arc,
 };
 
@@ -19,7 +19,10 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::stream::changelog::with_weight;
 
-use super::versions::{Version, Versions};
+use super::{
+    history::{History, Version},
+    versions::Versions,
+};
 use crate::{
     evaluate::{keys::evaluated, times::times},
     state::{
@@ -119,7 +122,7 @@ impl Versions {
             let (start_ms, row, weight) = (starts.value(at), first + at as u32, found.rows.weights[at]);
             *spilled.on_disk.entry(key.into()).or_default() += 1;
             let versions = self.by_key.entry(key.into()).or_default();
-            versions.push_back(Version { start_ms, row, hash: own[at], weight });
+            versions.insert(Version { start_ms, row, hash: own[at], weight });
             match versions.len() {
                 1 => self.key_bytes += heap_bytes(key.len()),
                 2 => _ = self.prunable.insert((start_ms, key.into())),
@@ -158,7 +161,7 @@ impl Versions {
         self.by_key.shrink_to_fit();
         self.prunable.retain(|(_, key)| self.by_key.contains_key(key));
         // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
-        evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, VecDeque::new())));
+        evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, History::default())));
         // Only the first spill is larger than the share.
         let length = if spilled.rows.is_empty { part_length(evicted.len()) } else { usize::MAX };
         for part in evicted.chunks(length) {
@@ -167,7 +170,7 @@ impl Versions {
             spilled.disk_only_rows += part.iter().map(|(.., versions)| versions.len()).sum::<usize>();
             put(&mut spilled.rows, &self.rows, &keys, part)?;
         }
-        self.live = self.by_key.values().map(VecDeque::len).sum();
+        self.live = self.by_key.values().map(History::len).sum();
         self.key_bytes = self.by_key.keys().map(|key| heap_bytes(key.len())).sum();
         self.keep_live_rows()
     }
@@ -195,7 +198,7 @@ impl Versions {
 }
 
 /// The number of a key's versions already on disk, the key, and the versions that replace them.
-type KeyToSpill = (usize, Box<[u8]>, VecDeque<Version>);
+type KeyToSpill = (usize, Box<[u8]>, History);
 
 /// Overwrites the versions of each key, deleting any surplus ones on disk.
 fn put(spilled: &mut DiskMultimap, rows: &RowStore, keys: &[ArrayRef], evicted: &[KeyToSpill]) -> Result<()> {

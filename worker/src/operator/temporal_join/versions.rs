@@ -1,7 +1,7 @@
 //! The versioned (right) side of a temporal join.
 
 use std::{
-    collections::{BTreeSet, HashMap, VecDeque},
+    collections::{BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -13,7 +13,10 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
-use super::spill::SpilledVersions;
+use super::{
+    history::{History, Version},
+    spill::SpilledVersions,
+};
 use crate::{
     evaluate::{keys::evaluated, times::times},
     operator::changelog,
@@ -30,31 +33,13 @@ use crate::{
 /// The row store is compacted when dead rows outnumber live rows by more than this.
 const COMPACTION_SLACK: usize = 16 << 10;
 
-/// A row that is valid from `start_ms` until the next version of its key.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Version {
-    pub start_ms: i64,
-    pub row: u32,
-    /// Distinguishes rows with the same start time. Zero for insert-only input.
-    pub hash: u64,
-    /// The row's multiplicity. A retracted version with a successor was updated, and stays valid until the
-    /// successor starts. One without a successor was deleted, and matches nothing.
-    pub weight: i64,
-}
-
-impl Version {
-    pub fn is_retracted(&self) -> bool {
-        self.weight <= 0
-    }
-}
-
 /// The versions of each key, sorted by start time.
 pub struct Versions {
     pub(super) keys: Vec<Arc<dyn PhysicalExpr>>,
     /// Index of the column with a version's start time.
     pub(super) time: usize,
     pub(super) converter: RowConverter,
-    pub(super) by_key: HashMap<Box<[u8]>, VecDeque<Version>>,
+    pub(super) by_key: HashMap<Box<[u8]>, History>,
     /// Each key that has a [`prune_ms`], by that time. A key may also be listed under an outdated one.
     pub(super) prunable: BTreeSet<(i64, Box<[u8]>)>,
     pub(super) rows: RowStore,
@@ -135,22 +120,21 @@ impl Versions {
     fn insert(&mut self, key: &[u8], version: Version) {
         let Some(versions) = self.by_key.get_mut(key) else {
             self.key_bytes += heap_bytes(key.len());
-            self.by_key.insert(key.into(), [version].into());
+            self.by_key.insert(key.into(), History::List([version].into()));
             self.live += 1;
             return;
         };
-        let at = versions.partition_point(|known| known.start_ms < version.start_ms);
-        match versions.get_mut(at) {
-            Some(known) if known.start_ms == version.start_ms => {
+        match versions.get_mut(version.start_ms) {
+            Some(known) => {
                 let is_same = self.updating && known.hash == version.hash;
                 let weight = version.weight + if is_same { known.weight } else { 0 };
                 *known = Version { weight, ..version };
             }
-            _ => {
-                versions.insert(at, version);
+            None => {
+                versions.insert(version);
                 self.live += 1;
-                if at < 2 {
-                    self.prunable.insert((versions[1].start_ms, key.into()));
+                if let Some(due_ms) = prune_ms(versions).filter(|due_ms| version.start_ms <= *due_ms) {
+                    self.prunable.insert((due_ms, key.into()));
                 }
             }
         }
@@ -159,10 +143,9 @@ impl Versions {
     /// Retracts a version, unless it has already been overwritten.
     fn retract(&mut self, key: &[u8], retraction: Version) {
         let Some(versions) = self.by_key.get_mut(key) else { return };
-        let is_target =
-            |known: &Version| known.start_ms == retraction.start_ms && known.hash == retraction.hash;
-        let at = versions.partition_point(|known| known.start_ms < retraction.start_ms);
-        if let Some(version) = versions.get_mut(at).filter(|known| is_target(known)) {
+        if let Some(version) =
+            versions.get_mut(retraction.start_ms).filter(|known| known.hash == retraction.hash)
+        {
             version.weight += retraction.weight;
             if version.is_retracted() && versions.len() == 1 {
                 self.prunable.insert((retraction.start_ms, key.into()));
@@ -180,10 +163,10 @@ impl Versions {
         let found = times.enumerate().map(|(row, time)| {
             // Keys that contain a NULL are never stored, so they find nothing.
             let versions = self.by_key.get(converted.row(row).data())?;
-            let time = time?;
-            let at = versions.partition_point(|version| version.start_ms <= time).checked_sub(1)?;
-            let is_last = at + 1 == versions.len();
-            (!(versions[at].is_retracted() && is_last)).then_some(versions[at].row)
+            let version = versions.as_of(time?)?;
+            let is_deleted =
+                version.is_retracted() && versions.iter().next_back()?.start_ms == version.start_ms;
+            (!is_deleted).then_some(version.row)
         });
         Ok(found.collect())
     }
@@ -191,7 +174,7 @@ impl Versions {
     /// Returns, for each key and time, whether the key has versions and all of them start later.
     pub fn start_after(&self, keys: &[ArrayRef], times: &[i64]) -> Result<BooleanArray> {
         let keys = self.converter.convert_columns(keys)?;
-        let oldest = keys.iter().map(|key| self.by_key.get(key.data())?.front());
+        let oldest = keys.iter().map(|key| self.by_key.get(key.data())?.iter().next());
         Ok(oldest
             .zip(times)
             .map(|(oldest, time)| Some(oldest.is_some_and(|oldest| oldest.start_ms > *time)))
@@ -211,9 +194,7 @@ impl Versions {
             && let Some((_, key)) = self.prunable.pop_first()
         {
             let Some(versions) = self.by_key.get_mut(&key) else { continue };
-            let obsolete = versions.partition_point(|version| version.start_ms <= time_ms).saturating_sub(1);
-            versions.drain(..obsolete);
-            self.live -= obsolete;
+            self.live -= versions.forget_until(time_ms);
             match prune_ms(versions) {
                 // Only a retracted version is left.
                 Some(due_ms) if due_ms <= time_ms => {
@@ -240,11 +221,14 @@ impl Versions {
 
     /// Removes the rows that no version refers to.
     pub(super) fn keep_live_rows(&mut self) -> Result<()> {
-        let mut live: Vec<u32> = self.by_key.values().flatten().map(|version| version.row).collect();
+        let mut live: Vec<u32> =
+            self.by_key.values().flat_map(History::iter).map(|version| version.row).collect();
         live.sort_unstable();
         self.rows.keep(&live)?;
-        for version in self.by_key.values_mut().flatten() {
-            version.row = live.binary_search(&version.row).unwrap_or_default() as u32;
+        for versions in self.by_key.values_mut() {
+            versions.for_each_mut(|version| {
+                version.row = live.binary_search(&version.row).unwrap_or_default() as u32
+            });
         }
         Ok(())
     }
@@ -252,7 +236,7 @@ impl Versions {
     /// Appends all in-memory versions to the state log. A retracted one becomes an insertion and a
     /// retraction.
     pub(super) fn log_all_versions(&mut self) -> Result<()> {
-        let all = self.by_key.values().flatten();
+        let all = self.by_key.values().flat_map(History::iter);
         let begun = all.clone().map(|version| (version.row, 1));
         let changes: Vec<(u32, i64)> = begun
             .chain(all.filter(|version| version.is_retracted()).map(|version| (version.row, -1)))
@@ -301,6 +285,8 @@ impl Versions {
 }
 
 /// Returns the watermark at which a key's oldest version can be dropped, if it has a successor or is retracted.
-fn prune_ms(versions: &VecDeque<Version>) -> Option<i64> {
-    versions.get(1).or(versions.front().filter(|only| only.is_retracted())).map(|version| version.start_ms)
+fn prune_ms(versions: &History) -> Option<i64> {
+    let mut versions = versions.iter();
+    let retracted = versions.next().filter(|oldest| oldest.is_retracted());
+    versions.next().or(retracted).map(|version| version.start_ms)
 }
