@@ -21,7 +21,7 @@ use crate::{
     late_rows::LateRows,
     operator::traits::{Next, PairOperator, Side},
     state::{
-        Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk, lsm::LsmTable,
+        Restored, Snapshot, check_schema, decode_value, encode_value, local_disk::LocalDisk, lsm::LsmTable,
         progress::Progress,
     },
     watermark::Watermark,
@@ -299,6 +299,12 @@ impl PairOperator for IntervalJoin {
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
+        // A row that one of the merged subtasks has padded must not match, so the latest watermark holds.
+        if self.condition.join_type.is_outer() {
+            for value in &restored.values {
+                self.progress.advance(Watermark(decode_value::<Progress>(value)?.fired_ms));
+            }
+        }
         for chunk in restored.chunks {
             let side = usize::from(chunk.table % 2);
             if let Some(unmatched) = &mut self.unmatched[side] {

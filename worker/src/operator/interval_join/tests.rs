@@ -23,7 +23,7 @@ use crate::{
         testing::{Any, Input, KEY_GROUPS, batch, disk, memory, rows_of, run, run_restored, schema},
         traits::{Element, Next, PairOperator as _, Side},
     },
-    state::{key_group::of_hash, local_disk::LocalDisk, sorted_runs::Order},
+    state::{Restored, key_group::of_hash, local_disk::LocalDisk, sorted_runs::Order},
     watermark::Watermark,
 };
 
@@ -235,4 +235,30 @@ fn state_and_checkpoints_of_small_batches_follow_the_interval() {
     }
     assert!(stored_rows < 60_000, "{stored_rows} rows");
     assert!(bytes[500..].iter().max().unwrap() / bytes[..200].iter().max().unwrap() < 2);
+}
+
+#[test]
+fn a_padded_row_does_not_match_after_subtasks_are_merged() {
+    let case = Case::new(JoinType::Left, -5, 0);
+    let left: [Row; 4] = [[1, 0, 10], [1, 0, 30], [2, 0, 10], [2, 0, 30]];
+    let mut restored = Restored::default();
+    let mut out = Vec::new();
+    for (own, watermark_ms) in [(&left[..2], 20), (&left[2..], 5)] {
+        let mut join = case.operator(None);
+        feed(&mut join, Side::Left, own);
+        join.handle_watermark(Watermark(watermark_ms), &mut Next::new(&mut [], &mut out)).unwrap();
+        while join.has_more() {
+            join.emit_more(&mut Next::new(&mut [], &mut out)).unwrap();
+        }
+        let snapshot = join.snapshot().unwrap();
+        restored.chunks.extend(snapshot.chunks);
+        restored.values.extend(snapshot.value);
+    }
+    let mut merged = case.operator(None);
+    merged.restore(restored).unwrap();
+    let mut merged = Any::Two(Box::new(merged));
+    let right: [Row; 2] = [[1, 0, 15], [2, 0, 31]];
+    out.extend(merged.rows(Side::Right, rows(&right)));
+    out.extend(merged.watermark(Watermark::END));
+    assert_eq!(rows_of(&out), case.reference(&left, &right[1..]));
 }
