@@ -11,7 +11,15 @@ use super::{
     header::Header,
     rows::RowReader,
 };
-use crate::parquet::decoding::snappy::{self, Content};
+use crate::{
+    parquet::decoding::snappy::{self, Content},
+    varint,
+};
+
+/// Java holds a decompressed block in one array.
+const BLOCK_BYTES_MAX: usize = i32::MAX as usize;
+const TOO_LARGE: &str = "a block decompresses to more than 2 GB; write the file with a smaller sync interval";
+const CORRUPT: &str = "a compressed block is corrupt";
 
 /// The batches of some whole blocks.
 pub struct Blocks {
@@ -24,11 +32,21 @@ pub struct Blocks {
     plain: Bytes,
     rows_left: usize,
     inflater: Option<Decompress>,
+    pub(super) block_bytes_max: usize,
 }
 
 impl Blocks {
     pub fn new(reader: Arc<RowReader>, header: Header, stored: Bytes, batch_rows: usize) -> Self {
-        Self { reader, header, batch_rows, stored, plain: Bytes::new(), rows_left: 0, inflater: None }
+        Self {
+            reader,
+            header,
+            batch_rows,
+            stored,
+            plain: Bytes::new(),
+            rows_left: 0,
+            inflater: None,
+            block_bytes_max: BLOCK_BYTES_MAX,
+        }
     }
 
     /// Returns the next batch, or `None` after the last.
@@ -68,7 +86,7 @@ impl Blocks {
                 return Err("a block does not end with the sync marker".to_owned());
             }
             self.stored.advance(self.stored.len() - rest.len());
-            self.plain = self.decompress(block).ok_or("a compressed block is corrupt")?;
+            self.plain = self.decompress(block)?;
             // Otherwise a count alone could give rows for ever.
             if self.plain.is_empty() {
                 self.rows_left = 0;
@@ -77,39 +95,51 @@ impl Blocks {
         Ok(true)
     }
 
-    fn decompress(&mut self, block: Bytes) -> Option<Bytes> {
+    fn decompress(&mut self, block: Bytes) -> Result<Bytes, &'static str> {
+        let bytes_max = self.block_bytes_max;
         let plain = match self.header.codec.as_str() {
-            "null" => return Some(block),
-            "deflate" => inflate(self.inflater.get_or_insert_with(|| Decompress::new(false)), &block),
+            "null" => return Ok(block),
+            "deflate" => {
+                inflate(self.inflater.get_or_insert_with(|| Decompress::new(false)), &block, bytes_max)
+            }
             "snappy" => {
-                let (block, checksum) = block.split_last_chunk()?;
+                let (block, checksum) = block.split_last_chunk().ok_or(CORRUPT)?;
+                let mut start = block;
+                if varint::take(&mut start).ok_or(CORRUPT)? > bytes_max as u64 {
+                    return Err(TOO_LARGE);
+                }
                 snappy::decompress(block, Content::Other)
                     .filter(|plain| crc32fast::hash(plain).to_be_bytes() == *checksum)
             }
-            "zstandard" => read_all(&mut zstd::Decoder::with_buffer(&block[..]).ok()?),
-            "bzip2" => read_all(&mut bzip2::bufread::BzDecoder::new(&block[..])),
-            "xz" => read_all(&mut liblzma::bufread::XzDecoder::new(&block[..])),
+            "zstandard" => {
+                read_all(&mut zstd::Decoder::with_buffer(&block[..]).map_err(|_| CORRUPT)?, bytes_max)
+            }
+            "bzip2" => read_all(&mut bzip2::bufread::BzDecoder::new(&block[..]), bytes_max),
+            "xz" => read_all(&mut liblzma::bufread::XzDecoder::new(&block[..]), bytes_max),
             _ => None,
         };
-        plain.map(Bytes::from)
+        let plain = plain.ok_or(CORRUPT)?;
+        if plain.len() > bytes_max { Err(TOO_LARGE) } else { Ok(plain.into()) }
     }
 }
 
-fn inflate(inflater: &mut Decompress, block: &[u8]) -> Option<Vec<u8>> {
+/// Stops once it has more than `bytes_max`.
+fn inflate(inflater: &mut Decompress, block: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     inflater.reset(false);
     let mut plain = Vec::new();
     loop {
-        plain.reserve(4 * block.len() + 1024);
+        plain.reserve_exact(plain.len().max(4 * block.len() + 1024).min(bytes_max + 1 - plain.len()));
         let rest = &block[inflater.total_in() as usize..];
         let status = inflater.decompress_vec(rest, &mut plain, FlushDecompress::None).ok()?;
-        if status == Status::StreamEnd || plain.len() < plain.capacity() {
+        if status == Status::StreamEnd || plain.len() < plain.capacity() || plain.len() > bytes_max {
             // A stream that was flushed but not ended may still have all rows.
             return (status == Status::StreamEnd || block.is_empty() || !plain.is_empty()).then_some(plain);
         }
     }
 }
 
-fn read_all(decoder: &mut dyn Read) -> Option<Vec<u8>> {
+/// Stops once it has more than `bytes_max`.
+fn read_all(decoder: &mut dyn Read, bytes_max: usize) -> Option<Vec<u8>> {
     let mut plain = Vec::new();
-    decoder.read_to_end(&mut plain).ok().map(|_| plain)
+    Read::take(decoder, bytes_max as u64 + 1).read_to_end(&mut plain).ok().map(|_| plain)
 }

@@ -92,3 +92,13 @@ fn a_field_may_have_the_type_null() {
     file.extend(marker);
     assert_eq!(blocks(&file, &[0, 1]).next_batch().unwrap().unwrap().num_rows(), 2);
 }
+
+#[test]
+fn a_block_above_the_limit_is_refused_with_each_codec() {
+    use CompressionCodec::{Bzip2, Deflate, Snappy, Xz, ZStandard};
+    for codec in [Deflate, Snappy, ZStandard, Bzip2, Xz] {
+        let mut blocks = blocks(&file(&rows(), Some(codec)), &[0]);
+        blocks.block_bytes_max = 1000;
+        assert!(blocks.next_batch().unwrap_err().contains("decompresses to more than"));
+    }
+}

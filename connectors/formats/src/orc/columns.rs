@@ -24,6 +24,8 @@ pub struct FileColumn {
     pub data_type: DataType,
     /// One for each child of `data_type`, or `None` if it is not read.
     pub children: Vec<Option<FileColumn>>,
+    /// The values in the file that are not NULL, if its statistics count any.
+    pub value_count: Option<u64>,
 }
 
 impl FileColumns {
@@ -53,7 +55,7 @@ impl FileColumns {
         )?;
         let find = |field: &FieldRef| {
             let position = *matched.get(field.name())?;
-            Some(FileColumn::new(root.children()[position].data_type(), file.field(position), field))
+            Some(FileColumn::new(root.children()[position].data_type(), file.field(position), field, footer))
         };
         let found = stored(wanted).as_ref().unwrap_or(wanted).fields().iter().map(find).collect();
         Ok(Self { found, missing })
@@ -62,7 +64,7 @@ impl FileColumns {
 
 impl FileColumn {
     /// `file` is `stored` under the table's names.
-    fn new(stored: &OrcType, file: &Field, table: &Field) -> Self {
+    fn new(stored: &OrcType, file: &Field, table: &Field, footer: &Footer) -> Self {
         let from = schema::children(file.data_type());
         let to = schema::children(table.data_type());
         let positions = match stored {
@@ -73,8 +75,14 @@ impl FileColumn {
         let children = to
             .iter()
             .zip(positions)
-            .map(|(field, found)| Some(Self::new(parts[found?].1, &from[found?], field)));
-        Self { stored: stored.clone(), data_type: table.data_type().clone(), children: children.collect() }
+            .map(|(field, found)| Some(Self::new(parts[found?].1, &from[found?], field, footer)));
+        let value_count = footer.value_counts.get(stored.column_index()).copied().filter(|count| *count > 0);
+        Self {
+            stored: stored.clone(),
+            data_type: table.data_type().clone(),
+            children: children.collect(),
+            value_count,
+        }
     }
 
     /// Leaves out those `fields` of a row that are not `read` and may be NULL.

@@ -23,9 +23,14 @@ use super::{
 };
 use crate::schema;
 
+/// This many NULLs take little memory, so that wrong statistics need not fail the read.
+const UNCHECKED_VALUES_MAX: u64 = 1 << 20;
+
 /// One node of the tree of types.
 pub struct TreeReader {
     id: usize,
+    /// See [`FileColumn::value_count`].
+    value_count: Option<u64>,
     pub data_type: DataType,
     present: Option<Stream>,
     /// Set for a list or a map.
@@ -38,7 +43,7 @@ pub struct TreeReader {
 
 impl TreeReader {
     pub fn new(stripe: &Stripe, column: &FileColumn, rebased: Rebased) -> Result<Self, Cause> {
-        let FileColumn { stored, data_type, children } = column;
+        let FileColumn { stored, data_type, children, value_count } = column;
         let id = stored.column_index();
         let unsigned = Encoding { is_version_2: stripe.encoding(id)?.is_version_2, is_signed: false };
         let has_lengths = matches!(stored, OrcType::List { .. } | OrcType::Map { .. });
@@ -48,6 +53,7 @@ impl TreeReader {
         };
         Ok(Self {
             id,
+            value_count: *value_count,
             data_type: data_type.clone(),
             present: Some(stripe.stream(id, Kind::Present, Content::Bits))
                 .filter(|bits| !bits.range.is_empty()),
@@ -123,13 +129,23 @@ impl TreeReader {
                 false => schema::cast(&stored, &self.data_type)?,
             });
         }
+        // Without a child to read, no stream would show that the length of a list is corrupt.
+        if self.children.iter().all(Option::is_none)
+            && self.value_count.is_some_and(|stated| count as u64 > stated.max(UNCHECKED_VALUES_MAX))
+        {
+            return Err("lists or maps have more elements than the file's statistics count".into());
+        }
         let fields = schema::children(&self.data_type);
-        let mut read_children = |rows, nulls: Option<&NullBuffer>| {
-            let children = self.children.iter_mut().zip(fields).map(|(child, field)| match child {
-                Some(child) => child.read(rows, nulls),
-                None => Ok(new_null_array(field.data_type(), rows)),
-            });
-            children.collect::<Result<Vec<_>, _>>()
+        let mut read_children = |rows: usize, nulls: Option<&NullBuffer>| -> Result<Vec<ArrayRef>, Cause> {
+            // Stored fields come first, so that a corrupt number of rows fails before NULLs are allocated.
+            let mut stored = Vec::new();
+            for child in &mut self.children {
+                stored.push(child.as_mut().map(|child| child.read(rows, nulls)).transpose()?);
+            }
+            let columns = stored.into_iter().zip(fields);
+            Ok(columns
+                .map(|(column, field)| column.unwrap_or_else(|| new_null_array(field.data_type(), rows)))
+                .collect())
         };
         let Some(lengths) = &mut self.lengths else {
             let columns = read_children(rows, nulls.as_ref())?;

@@ -182,3 +182,18 @@ proptest! {
         assert_eq!(rows(&[t.batch(t.write(&slices).unwrap())]), rows(&[batch]));
     }
 }
+
+#[test]
+fn a_corrupt_list_length_is_noticed_if_the_file_lacks_fields_of_the_elements() {
+    let t = table(Orc, "l ARRAY<ROW<a INT> >").with("compress", "none");
+    let file = t.write(&[t.json(&format!("{{\"l\":[{}]}}\n", ["{\"a\":1}"; 300].join(",")))]).unwrap();
+    // The run with the length 300 becomes one with 2^24.
+    let at = file.windows(5).position(|run| run == [0xc0, 0, 0xac, 2, 0]).unwrap();
+    let mut corrupt = file.clone();
+    corrupt[at..at + 5].copy_from_slice(&[0x18, 1, 0, 0, 0]);
+    for (fields, reason) in [("b INT, a INT", "ends early"), ("`$unmatched-0` INT", "more elements than")] {
+        let t = table(Orc, &format!("l ARRAY<ROW<{fields}> >"));
+        assert_eq!(t.batch(&file).num_rows(), 1);
+        t.refuses(&corrupt, reason);
+    }
+}
