@@ -405,6 +405,10 @@ impl SourceReader for WatchedDirectoryReader {
         }
     }
 
+    fn may_be_idle(&self, _split: u32) -> bool {
+        !self.has_backlog
+    }
+
     fn limit_batch_rows(&mut self, rows: usize) {
         self.limit.set(rows);
     }

@@ -248,6 +248,10 @@ impl SourceReader for PartitionReader {
         (self.monitor.subtask.parallelism > 1).then_some(self.poll_started)
     }
 
+    fn may_be_idle(&self, _split: u32) -> bool {
+        matches!(self.state, ReaderState::Polling(_)) && self.events.is_empty()
+    }
+
     fn limit_batch_rows(&mut self, rows: usize) {
         self.limit.set(rows);
     }

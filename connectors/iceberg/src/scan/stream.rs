@@ -97,7 +97,13 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
     let limit = BatchLimit::default();
     let shared = limit.clone();
     let steps = steps.map_ok(move |step: ReadStep| step.run(&shared));
-    Ok(Box::new(SnapshotReader { limit, cursors, poll_started, progress: steps.try_flatten().boxed() }))
+    Ok(Box::new(SnapshotReader {
+        limit,
+        has_backlog: false,
+        cursors,
+        poll_started,
+        progress: steps.try_flatten().boxed(),
+    }))
 }
 
 fn split_name(bucket: u32) -> String {
@@ -114,6 +120,7 @@ type Progress = (Option<SourceEvent>, Cursors);
 /// Keeps the pending work in a stream, which makes `next` cancel safe.
 struct SnapshotReader {
     limit: BatchLimit,
+    has_backlog: bool,
     cursors: Cursors,
     poll_started: Option<watch::Receiver<Instant>>,
     progress: BoxStream<'static, Result<Progress>>,
@@ -124,6 +131,11 @@ impl SourceReader for SnapshotReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         while let Some((event, moved)) = self.progress.try_next().await? {
             self.cursors.extend(moved);
+            match event {
+                Some(SourceEvent::Begin { split: BACKLOG, .. }) => self.has_backlog = true,
+                Some(SourceEvent::End { split: BACKLOG }) => self.has_backlog = false,
+                _ => {}
+            }
             if event.is_some() {
                 return Ok(event);
             }
@@ -133,6 +145,10 @@ impl SourceReader for SnapshotReader {
 
     fn poll_started(&self) -> Option<Instant> {
         self.poll_started.as_ref().map(|started| *started.borrow())
+    }
+
+    fn may_be_idle(&self, _split: u32) -> bool {
+        !self.has_backlog
     }
 
     fn limit_batch_rows(&mut self, rows: usize) {

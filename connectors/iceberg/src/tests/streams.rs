@@ -46,8 +46,12 @@ async fn run(
                 SourceEvent::Rows { batch, .. } => {
                     rows.extend(rows_of(&batch));
                     batches += 1;
+                    assert!(!reader.may_be_idle(1), "unread rows must hold back the watermark");
                 }
-                SourceEvent::Idle { .. } => break,
+                SourceEvent::Idle { split } => {
+                    assert!(reader.may_be_idle(split));
+                    break;
+                }
                 SourceEvent::Begin { .. } | SourceEvent::End { .. } => {}
             }
         }
