@@ -405,7 +405,7 @@ impl SourceReader for WatchedDirectoryReader {
         }
     }
 
-    fn may_be_idle(&self, _split: u32) -> bool {
+    fn may_be_idle(&self, _split: u32, _timeout: Duration) -> bool {
         !self.has_backlog
     }
 

@@ -248,7 +248,7 @@ impl SourceReader for PartitionReader {
         (self.monitor.subtask.parallelism > 1).then_some(self.poll_started)
     }
 
-    fn may_be_idle(&self, _split: u32) -> bool {
+    fn may_be_idle(&self, _split: u32, _timeout: Duration) -> bool {
         matches!(self.state, ReaderState::Polling(_)) && self.events.is_empty()
     }
 

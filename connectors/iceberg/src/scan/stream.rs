@@ -147,7 +147,7 @@ impl SourceReader for SnapshotReader {
         self.poll_started.as_ref().map(|started| *started.borrow())
     }
 
-    fn may_be_idle(&self, _split: u32) -> bool {
+    fn may_be_idle(&self, _split: u32, _timeout: Duration) -> bool {
         !self.has_backlog
     }
 

@@ -46,10 +46,13 @@ async fn run(
                 SourceEvent::Rows { batch, .. } => {
                     rows.extend(rows_of(&batch));
                     batches += 1;
-                    assert!(!reader.may_be_idle(1), "unread rows must hold back the watermark");
+                    assert!(
+                        !reader.may_be_idle(1, std::time::Duration::ZERO),
+                        "unread rows must hold back the watermark"
+                    );
                 }
                 SourceEvent::Idle { split } => {
-                    assert!(reader.may_be_idle(split));
+                    assert!(reader.may_be_idle(split, std::time::Duration::ZERO));
                     break;
                 }
                 SourceEvent::Begin { .. } | SourceEvent::End { .. } => {}
