@@ -116,7 +116,8 @@ mod tests {
 
     /// Returns the sizes of 200 batches, given the microseconds that a batch of some number and size takes.
     fn sizes(micros: impl Fn(u64, u64) -> u64) -> Vec<usize> {
-        let (mut throughput, mut fixed_cost) = (Throughput::new(1), FixedCost::default());
+        let mut throughput = Throughput::new(1);
+        let mut fixed_cost = FixedCost::default();
         let size = |number| {
             let rows = throughput.rows(1).clamp(varied(1, number), 8192);
             let time = Duration::from_micros(micros(number, rows as u64));

@@ -269,7 +269,8 @@ impl Buffer {
         if pending.rows >= self.options.max_rows.min(self.limit.rows())
             || pending.bytes >= self.options.max_bytes
         {
-            let (rows, start) = (pending.rows, Instant::now());
+            let rows = pending.rows;
+            let start = Instant::now();
             self.flush().await?;
             self.limit.record(rows, start.elapsed());
         }

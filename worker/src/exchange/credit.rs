@@ -82,7 +82,8 @@ mod tests {
 
     /// Consumes 1,000 batches, and returns the credits. Checks that the producer is never left waiting.
     fn credits(rows: usize, work: Duration, pause: Duration) -> Vec<RowCredit> {
-        let (mut window, mut now) = (RowWindow::new(1), Instant::now());
+        let mut window = RowWindow::new(1);
+        let mut now = Instant::now();
         let mut credits = Vec::new();
         for batches in 1..=1_000 {
             window.taken(rows, now);

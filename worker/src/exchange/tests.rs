@@ -144,7 +144,8 @@ async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer
         let mut shuffle = Shuffle::start().await;
         let subtask = SubtaskId { vertex: VertexId(0), index: 0 };
         let id = ResultPartitionId { producer: Attempt { job: JOB, subtask, number: 0 }, edge: EDGE };
-        let (schema, kind) = (batch(0..0, None).schema(), ExchangeKind::Pipelined);
+        let schema = batch(0..0, None).schema();
+        let kind = ExchangeKind::Pipelined;
         let output =
             ResultPartitionDescriptor { id, partitioning: Partitioning::Single, kind, subpartitions: 1 };
         let output = Arc::new(
@@ -152,7 +153,8 @@ async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer
         );
         let mut writer = output.writer(&TaskContext::default()).unwrap();
         writer.limit_rows(1);
-        let (worker, data_address) = (shuffle.workers[0].worker.clone(), shuffle.address.clone());
+        let worker = shuffle.workers[0].worker.clone();
+        let data_address = shuffle.address.clone();
         shuffle.producers.push(ResultPartitionLocation { id, worker, data_address });
         let gates = InputGates {
             gates: vec![InputGate { kind, ..shuffle.gate(SubpartitionRange::single(0)) }],

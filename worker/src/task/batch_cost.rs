@@ -37,7 +37,8 @@ impl BatchCost {
 
     /// Records that the task took a batch.
     pub fn taken(&mut self, rows: usize, counters: &TaskCounters) {
-        let (backpressured, records_out) = (counters.backpressured.get(), counters.records_out.get());
+        let backpressured = counters.backpressured.get();
+        let records_out = counters.records_out.get();
         self.current = Some(BatchStart { rows, time: Instant::now(), backpressured, records_out });
     }
 

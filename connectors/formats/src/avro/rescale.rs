@@ -21,7 +21,8 @@ impl Rescale {
             TimeUnit::Microsecond => 1_000_000,
             TimeUnit::Nanosecond => 1_000_000_000_i64,
         };
-        let (from, to) = (per_second(from), per_second(to));
+        let from = per_second(from);
+        let to = per_second(to);
         Self { multiplier: (to / from).max(1), divisor: (from / to).max(1) }
     }
 

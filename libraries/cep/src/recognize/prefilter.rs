@@ -46,7 +46,9 @@ impl Prefilter {
 
     /// Tries the row at the cursor. Also returns the first row from which a match is still possible.
     pub fn step(&mut self, search: &Search, rows: Rows<'_>, match_number: u64) -> (Step, RowOffset) {
-        let (row, width, states) = (self.cursor, search.layout.registers, &search.automaton.states);
+        let row = self.cursor;
+        let width = search.layout.registers;
+        let states = &search.automaton.states;
         self.list.push((Automaton::initial(false), row));
         // The successors are appended, and then move to the front.
         let count = self.list.len();

@@ -47,7 +47,8 @@ mod tests {
 
     /// Returns the rows that are admitted in the tenth round.
     fn admitted(latency: Duration, per_row: Duration) -> usize {
-        let (mut now, mut rows) = (Instant::now(), 0);
+        let mut now = Instant::now();
+        let mut rows = 0;
         let mut limit = RowLimit::new(now);
         for _ in 0..10 {
             while !limit.is_reached() {

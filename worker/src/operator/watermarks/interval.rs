@@ -46,7 +46,8 @@ impl WatermarkInterval {
     /// Returns how far `reached_ms` is from completing the first pane that `emitted_ms` left open.
     fn missing_ms(&self, emitted_ms: i64, reached_ms: i64) -> Option<i128> {
         let panes = self.panes?;
-        let (emitted_ms, pane_ms) = (i128::from(emitted_ms), i128::from(panes.pane_ms()));
+        let emitted_ms = i128::from(emitted_ms);
+        let pane_ms = i128::from(panes.pane_ms());
         // A pane is complete when the watermark reaches its last millisecond.
         let into_pane_ms = (emitted_ms + 1 - i128::from(panes.offset_ms)).rem_euclid(pane_ms);
         Some(emitted_ms + pane_ms - into_pane_ms - i128::from(reached_ms))

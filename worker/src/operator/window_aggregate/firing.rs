@@ -85,7 +85,8 @@ impl WindowAggregate {
     fn merge_window(&mut self, end: i64) -> Result<Table> {
         let start = self.windows.window_start(end);
         let mut panes = self.panes.range_mut(start..end);
-        let (first, more) = (panes.next().map(|(start, _)| *start), panes.next().is_some());
+        let first = panes.next().map(|(start, _)| *start);
+        let more = panes.next().is_some();
         if let Some(only) = first
             && !more
             && self.windows.last_window_end(only) == Some(end)

@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn parts_end_where_full_batches_would() {
-        let (mut size, now) = (BatchSize::new(1, 1_000), Instant::now());
+        let mut size = BatchSize::new(1, 1_000);
+        let now = Instant::now();
         let mut sizes = Vec::new();
         for _ in 0..50 {
             let rows = size.asked(0, now);

@@ -67,9 +67,11 @@ impl Column {
     }
 
     fn take_part(&self, part: &Part, rows: Option<&[u32]>) -> Result<ArrayRef> {
-        let (layout, start) = (&self.pages.layout, part.rows.start);
+        let layout = &self.pages.layout;
+        let start = part.rows.start;
         let Some(rows) = rows else {
-            let (codes, first) = (&self.codes[part.rows.clone()], self.codes[start] as usize);
+            let codes = &self.codes[part.rows.clone()];
+            let first = self.codes[start] as usize;
             let is_range = part.is_plain && !self.has_nulls();
             let picks =
                 if is_range { Positions::Range(first..first + codes.len()) } else { Positions::Codes(codes) };
