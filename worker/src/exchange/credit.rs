@@ -11,6 +11,8 @@ use thalweg_connector_core::throughput::Throughput;
 /// Four full batches keep a fast consumer busy. More would delay a barrier if the consumer turned slow.
 const WINDOW_BATCHES_MAX: usize = 4;
 const FULL_BATCH_ROWS: usize = 8192;
+/// After the first rows. With fewer, a consumer on a busy machine would mostly wait for its producer.
+const WINDOW_ROWS_MIN: u64 = 64;
 
 /// A consumer's report to one producer. It replaces all earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +68,7 @@ impl RowWindow {
         self.throughput.record(rows, now - taken, Duration::from_millis(batch_ms.into()));
         self.processed_rows += rows as u64;
         let window_rows = self.throughput.rows(2).min(WINDOW_BATCHES_MAX * rows.max(FULL_BATCH_ROWS)) as u64;
+        let window_rows = window_rows.max(WINDOW_ROWS_MIN.min(self.processed_rows / 2));
         let unreported_rows = self.processed_rows - self.reported.processed_rows;
         let is_due =
             4 * unreported_rows >= self.reported.window_rows || 2 * window_rows < self.reported.window_rows;
@@ -97,7 +100,9 @@ mod tests {
     #[test]
     fn a_slow_consumer_has_a_small_window_from_the_start() {
         let credits = credits(3, Duration::from_millis(30), Duration::ZERO);
-        assert!(credits.iter().all(|credit| credit.window_rows <= 21));
+        assert!(credits[0].window_rows <= 3);
+        assert!(credits.iter().all(|credit| credit.window_rows <= 64));
+        assert_eq!(credits.last().unwrap().window_rows, 64);
     }
 
     #[test]

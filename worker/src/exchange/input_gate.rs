@@ -36,7 +36,7 @@ use super::{
     credit::{RowCredit, RowWindow},
     data_client::{Received, RemoteChannel},
     declining::ProducerStream,
-    event::Event,
+    event::{Event, Signal},
     fetch_failed::FetchFailed,
     frame::OpenRequest,
     partition_store::chain,
@@ -205,7 +205,9 @@ impl InputGates {
                     }
                     event => event,
                 };
-                if let Some(window) = &mut window {
+                // The wait for other inputs' barriers says nothing about the consumer's speed.
+                let is_barrier = matches!(event, Event::Signal(Signal::Barrier(_)));
+                if let Some(window) = window.as_mut().filter(|_| !is_barrier) {
                     let rows = if let Event::Rows(batch) = &event { batch.num_rows() } else { 0 };
                     window.taken(rows, Instant::now());
                 }

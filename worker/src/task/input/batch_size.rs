@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use thalweg_connector_core::throughput::{Throughput, varied};
 
+/// After as many batches. On a busy machine, smaller batches take no less time, and so would keep shrinking.
+const ROWS_MIN: u64 = 32;
+
 /// The number of rows to ask a reader for.
 pub struct BatchSize {
     throughput: Throughput,
@@ -29,7 +32,8 @@ impl BatchSize {
         if let Some((rows, taken)) = self.current.take() {
             self.throughput.record(rows, now - taken, Duration::from_millis(batch_ms.into()));
         }
-        let rows = self.throughput.rows(1).max(varied(1, self.batches));
+        let rows =
+            self.throughput.rows(1).max(varied(self.batches.clamp(1, ROWS_MIN) as usize, self.batches));
         self.asked_rows = rows.min(self.full_rows - self.part_rows);
         self.asked_rows
     }
@@ -84,6 +88,6 @@ mod tests {
             assert_eq!(size.is_within_batch(), !sizes.iter().sum::<usize>().is_multiple_of(1_000));
         }
         assert_eq!((sizes[0], sizes[49]), (1, 1_000));
-        assert_eq!(size.asked(0, now + Duration::from_secs(9)), 12);
+        assert_eq!(size.asked(0, now + Duration::from_secs(9)), 32);
     }
 }
