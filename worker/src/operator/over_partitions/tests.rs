@@ -200,7 +200,7 @@ fn partial_recomputation_and_spills_give_the_results_of_whole_partitions() {
         for step in 1..80 {
             let change = |_| {
                 let row = ends.map(|end| Some(i64::from(random.next_u32() % end)));
-                table.change(row.to_vec(), random.next_u32() % 3 > 0)
+                table.change(row.to_vec(), !random.next_u32().is_multiple_of(3))
             };
             let changes: Vec<(Row, i64)> = (0..batch_rows).map(change).collect();
             let event = match step % 20 {
