@@ -6,6 +6,7 @@ use serde_json::Value;
 use thalweg_hadoop::{conf::Conf, credentials::Credentials, name_node::TOKEN_KIND, token::Token};
 use thalweg_integration::{
     expect::assert_contains,
+    hadoop::Hdfs,
     wait::until,
     yarn::{Gateway, Yarn},
 };
@@ -48,7 +49,12 @@ async fn a_user_impersonates_another_without_kerberos() {
 
 #[tokio::test]
 async fn oozies_token_file_takes_the_place_of_a_ticket() {
-    let yarn = Yarn::secure();
+    // Hadoop's defaults. A token of `Yarn::secure` can expire during the upload of the binary.
+    let lifetimes = [
+        "dfs.namenode.delegation.token.max-lifetime 604800000",
+        "dfs.namenode.delegation.token.renew-interval 86400000",
+    ];
+    let yarn = &Yarn { hdfs: Hdfs::start_with(&["2", "yarn", "secure"], &lifetimes).unwrap() };
     let mut gateway = gateway(yarn);
     let (_socket, no_rpc) = closed_port("address");
     let conf = Conf::load(Some(&yarn.hdfs.conf_dir())).unwrap();
