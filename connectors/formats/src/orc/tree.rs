@@ -25,6 +25,8 @@ use crate::schema;
 
 /// This many NULLs take little memory, so that wrong statistics need not fail the read.
 const UNCHECKED_VALUES_MAX: u64 = 1 << 20;
+/// The limit for one batch if neither a stream nor statistics confirm the number of elements.
+const UNCONFIRMED_VALUES_MAX: usize = 1 << 24;
 
 /// One node of the tree of types.
 pub struct TreeReader {
@@ -130,10 +132,8 @@ impl TreeReader {
             });
         }
         // Without a child to read, no stream would show that the length of a list is corrupt.
-        if self.children.iter().all(Option::is_none)
-            && self.value_count.is_some_and(|stated| count as u64 > stated.max(UNCHECKED_VALUES_MAX))
-        {
-            return Err("lists or maps have more elements than the file's statistics count".into());
+        if self.children.iter().all(Option::is_none) {
+            self.check_count(count)?;
         }
         let fields = schema::children(&self.data_type);
         let mut read_children = |rows: usize, nulls: Option<&NullBuffer>| -> Result<Vec<ArrayRef>, Cause> {
@@ -162,6 +162,21 @@ impl TreeReader {
                 Arc::new(ListArray::try_new(Arc::clone(&fields[0]), offsets, columns.swap_remove(0), nulls)?)
             }
         })
+    }
+
+    fn check_count(&self, count: usize) -> Result<(), Cause> {
+        match self.value_count {
+            Some(stated) if count as u64 > stated.max(UNCHECKED_VALUES_MAX) => {
+                Err("lists or maps have more elements than the file's statistics count".into())
+            }
+            None if self.present.is_none() && count > UNCONFIRMED_VALUES_MAX => Err(format!(
+                "the lists or maps of one batch have {count} elements in ORC column {}, and the limit is \
+                 {UNCONFIRMED_VALUES_MAX} unless the file has statistics or one of the fields that are read",
+                self.id
+            )
+            .into()),
+            _ => Ok(()),
+        }
     }
 
     fn streams(&mut self) -> Vec<&mut Stream> {

@@ -196,4 +196,10 @@ fn a_corrupt_list_length_is_noticed_if_the_file_lacks_fields_of_the_elements() {
         assert_eq!(t.batch(&file).num_rows(), 1);
         t.refuses(&corrupt, reason);
     }
+    // The length becomes 2^30, and each count of 300 in the statistics becomes 0, as if it were absent.
+    corrupt[at + 1] = 0x40;
+    while let Some(count) = corrupt.windows(3).position(|field| field == [8, 0xac, 2]) {
+        corrupt[count..count + 3].copy_from_slice(&[8, 0x80, 0]);
+    }
+    table(Orc, "l ARRAY<ROW<`$unmatched-0` INT> >").refuses(&corrupt, "the limit is 16777216");
 }
