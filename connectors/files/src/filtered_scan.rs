@@ -165,6 +165,7 @@ impl FileSource for Source {
             dropped_rows: MetricBuilder::new(self.metrics()).counter(DROPPED_ROWS, partition),
             skipped_splits: MetricBuilder::new(self.metrics()).counter(SKIPPED_SPLITS, partition),
             skipped_groups: MetricBuilder::new(self.metrics()).counter(SKIPPED_GROUPS, partition),
+            last_adapted: Default::default(),
         }))))
     }
 

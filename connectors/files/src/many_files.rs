@@ -156,7 +156,7 @@ impl Morselizer for FileByFile {
     }
 }
 
-/// Moves each reader's count of bytes to the metrics that are `kept`.
+/// Registers each reader's count of bytes in the metrics that are `kept`.
 #[derive(Debug)]
 struct Readers {
     inner: Arc<dyn ParquetFileReaderFactory>,
@@ -171,11 +171,6 @@ impl ParquetFileReaderFactory for Readers {
         footer_bytes: Option<usize>,
         _metrics: &ExecutionPlanMetricsSet,
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
-        let metrics = ExecutionPlanMetricsSet::new();
-        let reader = self.inner.create_reader(partition, file, footer_bytes, &metrics)?;
-        for metric in metrics.clone_inner().iter().filter(|metric| metric.value().name() == "bytes_scanned") {
-            self.kept.register(Arc::clone(metric));
-        }
-        Ok(reader)
+        self.inner.create_reader(partition, file, footer_bytes, &self.kept)
     }
 }

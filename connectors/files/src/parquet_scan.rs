@@ -21,6 +21,9 @@ use thalweg_graph::table::TablePath;
 
 use crate::statistics;
 
+/// A sample gives no bounds, and this many footers suffice to estimate the rows.
+const ESTIMATE_FOOTERS_MAX: usize = 128;
+
 /// A scan of files on one file system.
 pub struct ParquetScan<'a> {
     pub file_system: &'a dyn FileSystem,
@@ -43,7 +46,10 @@ impl ParquetScan<'_> {
         let Self { file_system, table: TablePath { catalog, database, table }, columns, .. } = self;
         let name = TableReference::full(catalog.as_str(), database.as_str(), table.as_str());
         files.iter_mut().for_each(|file| file.table_reference = Some(name.clone()));
-        let sample = parquet::sample(files.len());
+        let mut sample = parquet::sample(files.len());
+        if sample.len() < files.len() {
+            sample = (0..files.len()).step_by(files.len().div_ceil(ESTIMATE_FOOTERS_MAX)).collect();
+        }
         let metas = sample.iter().map(|&position| files[position].object_meta.clone()).collect();
         let (store, root) = (file_system.object_store(), file_system.root());
         let footers = parquet::footers_for(session, &store, root, metas, &columns).await?;

@@ -146,12 +146,15 @@ async fn walk(
         flat.prepare(if filter.is_selective() || root.is_pattern() { level.len() } else { usize::MAX })
             .await?;
         let flat = &flat;
-        let listings = stream::iter(std::mem::take(&mut level)).map(|folder| async move {
-            let contents = match flat.is_complete() {
-                true => {
+        let mut listed = file_system.contents_of_all(&level).await.unwrap_or_default().into_iter();
+        let folders: Vec<_> = level.drain(..).map(|folder| (folder, listed.next())).collect();
+        let listings = stream::iter(folders).map(|(folder, listed)| async move {
+            let contents = match listed {
+                Some(contents) => contents.map(|contents| visible(contents, filter)),
+                None if flat.is_complete() => {
                     flat.list(&folder).await.map(|entries| visible(entries.into_iter().collect(), filter))
                 }
-                false => needed_contents(file_system, &folder, filter).await,
+                None => needed_contents(file_system, &folder, filter).await,
             };
             match contents {
                 // The directory was deleted after its parent was listed.

@@ -32,6 +32,10 @@ use crate::error::{Error, Result};
 const SYNC_THREADS: usize = 16;
 /// Renames between directories take turns in the kernel, so more threads would only spin.
 const RENAME_THREADS: usize = 2;
+/// The number of threads that list at once, for a cold disk or a network mount.
+const LIST_THREADS: usize = 16;
+/// A thread lists this many directories in a row, because to change threads costs more than to list a small one.
+const LISTED_FOLDERS_MAX: usize = 64;
 
 /// The file system of this machine.
 #[derive(Debug)]
@@ -286,6 +290,25 @@ impl FileSystem for Local {
         Ok(self.entries(folder, Listing::Contents).await?.into_iter().collect())
     }
 
+    async fn contents_of_all(&self, folders: &[String]) -> Option<Vec<Result<Contents>>> {
+        let mut all = Vec::new();
+        for round in folders.chunks(LIST_THREADS * LISTED_FOLDERS_MAX) {
+            let mut tasks = Vec::new();
+            for share in round.chunks(round.len().div_ceil(LIST_THREADS)) {
+                let share = share.to_vec();
+                let allowed = self.allowed.clone();
+                let list = move |folder: String| {
+                    entries(&folder, allowed.as_deref(), Listing::Contents).map(Contents::from_iter)
+                };
+                tasks.push(spawn_blocking(move || share.into_iter().map(list).collect::<Vec<_>>()));
+            }
+            for task in tasks {
+                all.extend(task.await.ok()?);
+            }
+        }
+        Some(all)
+    }
+
     async fn link_target(&self, path: &str) -> Option<String> {
         let target = fs::canonicalize(path).await.ok()?;
         target.to_str().filter(|target| *target != path).map(str::to_owned)
@@ -494,6 +517,21 @@ mod tests {
             matches!(&refused[..], [RefusedMove { error: Error::NotFound { path }, .. }] if *path == from(50))
         );
         (0..50).for_each(|n| assert_eq!(std::fs::read(to(n)).unwrap(), [n, b'!']));
+    }
+
+    #[tokio::test]
+    async fn many_directories_are_listed_in_order() {
+        let root = tempfile::tempdir().unwrap();
+        let folders: Vec<_> = (0..1100).map(|n| format!("{}/{n}", root.path().display())).collect();
+        folders.iter().step_by(7).for_each(|folder| std::fs::create_dir_all(format!("{folder}/a")).unwrap());
+        let all = Local::default().contents_of_all(&folders).await.unwrap();
+        assert_eq!(all.len(), folders.len());
+        for (n, contents) in all.into_iter().enumerate() {
+            match n % 7 {
+                0 => assert_eq!(contents.unwrap().folders, [format!("{}/a", folders[n])]),
+                _ => assert!(matches!(contents, Err(Error::NotFound { .. }))),
+            }
+        }
     }
 
     #[tokio::test]

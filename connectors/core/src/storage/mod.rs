@@ -200,6 +200,11 @@ pub trait FileSystem: Debug + Send + Sync {
         Ok(self.list(folder).await?.into_iter().collect())
     }
 
+    /// Lists each of these directories whole, if that costs less than a call of [`Self::contents`] for each.
+    async fn contents_of_all(&self, _folders: &[String]) -> Option<Vec<Result<Contents>>> {
+        None
+    }
+
     /// Returns whether the directory's modification time is known to move when it gains or loses an entry.
     async fn dates_changes(&self, _folder: &str) -> bool {
         false

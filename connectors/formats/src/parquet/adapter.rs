@@ -5,6 +5,7 @@
 
 use std::{
     cmp::Ordering,
+    collections::HashSet,
     fmt,
     hash::{Hash, Hasher},
     sync::Arc,
@@ -57,7 +58,9 @@ impl PhysicalExprAdapterFactory for Adapters {
         let delta_strings = DeltaStrings::of(&file);
         let zone = file.metadata().get(origin::ZONE).filter(|_| time.has_own_zone);
         let zone = zone.and_then(|name| Zone::named(name)).unwrap_or(self.0);
-        Ok(Arc::new(Adapter { table, file, positions, time, zone, delta_strings }))
+        let names: HashSet<&String> = file.fields().iter().map(|field| field.name()).collect();
+        let has_unique_names = names.len() == file.fields().len();
+        Ok(Arc::new(Adapter { table, file, has_unique_names, positions, time, zone, delta_strings }))
     }
 }
 
@@ -65,6 +68,7 @@ impl PhysicalExprAdapterFactory for Adapters {
 struct Adapter {
     table: SchemaRef,
     file: SchemaRef,
+    has_unique_names: bool,
     /// The position in the file of each table column.
     positions: Vec<Option<usize>>,
     time: FileTime,
@@ -72,8 +76,23 @@ struct Adapter {
     delta_strings: DeltaStrings,
 }
 
+impl Adapter {
+    /// Finds a column that the file stores as the table declares it, without a search through all names.
+    fn unchanged_column(&self, expr: &Expr) -> Option<Column> {
+        let column = expr.downcast_ref::<Column>().filter(|_| self.has_unique_names)?;
+        let field = self.table.fields().get(column.index()).filter(|field| field.name() == column.name())?;
+        let position = self.positions[column.index()]?;
+        let casts = Casts { time: self.time, may_refine: true };
+        (self.file.fields()[position] == *field && casts.suffice(field.data_type(), field.data_type()))
+            .then(|| Column::new(column.name(), position))
+    }
+}
+
 impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
+        if let Some(column) = self.unchanged_column(&expr) {
+            return self.delta_strings.checked(Arc::new(column), &self.file);
+        }
         let casts =
             Casts { time: self.time, may_refine: !expr.exists(|node| Ok(is_finer_than_millis(node)))? };
         let (expr, pruned) = nested_pruning::without_casts(expr, &self.table)?;

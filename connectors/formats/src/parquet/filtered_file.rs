@@ -3,7 +3,10 @@
 //! Our decoder reads a file if it can. DataFusion reads the others, and the conditions are then applied to its
 //! batches.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use arrow::{
     array::{BooleanArray, RecordBatch},
@@ -26,7 +29,7 @@ use datafusion::{
         PhysicalExprRef, expressions::Column, projection::ProjectionExprs, simplifier::PhysicalExprSimplifier,
     },
     physical_expr_adapter::{
-        PhysicalExprAdapterFactory, replace_columns_with_literals,
+        PhysicalExprAdapter, PhysicalExprAdapterFactory, replace_columns_with_literals,
         rewrite::rewrite_input_file_name_in_projection,
     },
     physical_optimizer::pruning::FilePruner,
@@ -43,6 +46,7 @@ use parquet::{
         async_reader::AsyncFileReader,
     },
     file::metadata::PageIndexPolicy,
+    schema::types::SchemaDescPtr,
 };
 
 use super::{
@@ -87,6 +91,20 @@ pub struct FilteredFiles {
     /// These count what statistics have ruled out.
     pub skipped_splits: Count,
     pub skipped_groups: Count,
+    /// Starts empty. To adapt the scan to a small file costs as much as to decode it, and most files are alike.
+    pub last_adapted: Mutex<Option<Arc<AdaptedScan>>>,
+}
+
+/// A scan's expressions, adapted to the files that have the same schemas and `columns`.
+pub struct AdaptedScan {
+    parquet_schema: SchemaDescPtr,
+    /// Its metadata are the footer's keys, which the adapter reads.
+    arrow_schema: SchemaRef,
+    /// The scan's columns, with the file's name and partition values as literals.
+    columns: ProjectionExprs,
+    stored: SchemaRef,
+    adapter: Arc<dyn PhysicalExprAdapter>,
+    decoder: Decoder,
 }
 
 /// Shares a [`FilteredFiles`] with the files that it opens.
@@ -113,36 +131,25 @@ impl FilteredFiles {
             self.readers.create_reader(self.partition, file.clone(), self.footer_bytes, &metrics)?;
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Skip);
         let metadata = ArrowReaderMetadata::load_async(&mut reader, options).await?;
-        let (table, footer) = (self.table.file_schema(), metadata.metadata());
-        let stored = apply_file_schema_type_coercions(table, metadata.schema());
-        let stored = stored.map_or_else(|| Arc::clone(metadata.schema()), Arc::new);
-
-        let adapter = self.adapters.create(Arc::clone(table), Arc::clone(&stored))?;
-        let adapt = |expression| {
-            PhysicalExprSimplifier::new(&stored).simplify(adapter.rewrite(with_constants(expression)?)?)
-        };
+        let footer = metadata.metadata();
         let columns = rewrite_input_file_name_in_projection(self.projection.clone(), file.path().as_ref())?;
-        let conditions = self.pushdown.conditions.iter().map(|condition| {
-            Ok(Condition { expression: adapt(columns.unproject_expr(&condition.expression)?)?, ..*condition })
-        });
-        let conditions = conditions.collect::<Result<_>>()?;
-        let kept = self.pushdown.kept.iter().map(|column| adapt(Arc::clone(&columns.as_ref()[*column].expr)));
-        let decoder = Decoder::new(
-            footer,
-            &stored,
-            conditions,
-            kept.collect::<Result<_>>()?,
-            Arc::clone(&self.output),
-        )?;
-        let Some(decoder) = decoder else { return self.open_by_datafusion(file).await };
+        let columns = if constants.is_empty() { columns } else { columns.try_map_exprs(with_constants)? };
+        let Some(scan) = self.adapted(&metadata, columns)? else {
+            return self.open_by_datafusion(file).await;
+        };
+        let Some(decoder) = scan.decoder.for_file(footer) else { return self.open_by_datafusion(file).await };
 
+        let adapt = |expression| {
+            PhysicalExprSimplifier::new(&scan.stored).simplify(scan.adapter.rewrite(expression)?)
+        };
         let is_small = matches!(footer.row_groups(), [group] if group.num_rows() <= FEW_ROWS);
         let checks_rows = self.is_local && is_small && !self.pushdown.conditions.is_empty();
         let predicate = predicate.filter(|_| !checks_rows).map(adapt).transpose()?;
-        let mut groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate)
-            .counting(self.skipped_groups.clone());
+        let mut groups =
+            RowGroups::new(Arc::clone(footer), Arc::clone(&scan.stored), file.range.as_ref(), predicate)
+                .counting(self.skipped_groups.clone());
         if let Some((key, options)) = self.pushdown.top_n_key
-            && let Some(key) = columns.as_ref()[key].expr.downcast_ref::<Column>()
+            && let Some(key) = scan.columns.as_ref()[key].expr.downcast_ref::<Column>()
         {
             groups.sort_by(key.name(), options);
         }
@@ -150,6 +157,40 @@ impl FilteredFiles {
             true => self.open_by_datafusion(file).await,
             false => Ok(self.decode(reader, groups, decoder)),
         }
+    }
+
+    /// Returns `None` if the file is left to DataFusion.
+    fn adapted(
+        &self,
+        file: &ArrowReaderMetadata,
+        columns: ProjectionExprs,
+    ) -> Result<Option<Arc<AdaptedScan>>> {
+        let parquet_schema = file.metadata().file_metadata().schema_descr_ptr();
+        let arrow_schema = Arc::clone(file.schema());
+        let mut last = self.last_adapted.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(last) = last.as_ref()
+            && last.columns == columns
+            && last.arrow_schema == arrow_schema
+            && last.parquet_schema.root_schema() == parquet_schema.root_schema()
+        {
+            return Ok(Some(Arc::clone(last)));
+        }
+        let table = self.table.file_schema();
+        let stored = apply_file_schema_type_coercions(table, &arrow_schema);
+        let stored = stored.map_or_else(|| Arc::clone(&arrow_schema), Arc::new);
+        let adapter = self.adapters.create(Arc::clone(table), Arc::clone(&stored))?;
+        let adapt = |expression| PhysicalExprSimplifier::new(&stored).simplify(adapter.rewrite(expression)?);
+        let conditions = self.pushdown.conditions.iter().map(|condition| {
+            Ok(Condition { expression: adapt(columns.unproject_expr(&condition.expression)?)?, ..*condition })
+        });
+        let conditions = conditions.collect::<Result<_>>()?;
+        let kept = self.pushdown.kept.iter().map(|column| adapt(Arc::clone(&columns.as_ref()[*column].expr)));
+        let kept = kept.collect::<Result<_>>()?;
+        let decoder = Decoder::new(file.metadata(), &stored, conditions, kept, Arc::clone(&self.output))?;
+        *last = decoder.map(|decoder| {
+            Arc::new(AdaptedScan { parquet_schema, arrow_schema, columns, stored, adapter, decoder })
+        });
+        Ok(last.clone())
     }
 
     /// Returns whether the file's partition or its statistics from planning rule it out.

@@ -2,6 +2,7 @@
 //! that this module has vetted, and expressions that it has adapted to each file.
 
 mod origin;
+mod leaves;
 mod bounds;
 mod offsets;
 mod amend;

@@ -12,7 +12,9 @@ use datafusion::{
         listing::PartitionedFile,
         physical_plan::{
             FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource,
-            parquet::{CachedParquetFileReaderFactory, ParquetFileReaderFactory},
+            parquet::{
+                CachedParquetFileReaderFactory, ParquetFileReaderFactory, metadata::DFParquetMetadata,
+            },
         },
         table_schema::TableSchema,
     },
@@ -20,10 +22,10 @@ use datafusion::{
         cache::cache_manager::FileMetadataCache, object_store::ObjectStoreUrl, runtime_env::RuntimeEnv,
     },
     physical_expr::utils::collect_columns,
-    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricValue},
+    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricBuilder},
 };
 use futures::{FutureExt as _, future::BoxFuture};
-use object_store::{ObjectStore, path::Path};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _};
 use parquet::{
     arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_to_arrow_schema},
     errors::ParquetError,
@@ -137,14 +139,13 @@ impl ParquetFileReaderFactory for Readers {
         metrics: &ExecutionPlanMetricsSet,
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
         let url = format!("{}{}", self.root, file.object_meta.location);
-        let file_bytes = file.object_meta.size;
-        let (location, own) = (file.object_meta.location.clone(), ExecutionPlanMetricsSet::new());
+        let location = &file.object_meta.location;
         let pinned = Arc::new(PinnedFile::of_parquet(&self.store, &url, &file.object_meta, &self.footers));
         let readers =
             CachedParquetFileReaderFactory::new(Arc::<PinnedFile>::clone(&pinned), Arc::clone(&self.footers));
         let is_local = self.root.starts_with("file:");
         let is_cached =
-            || self.footers.get(&location).is_some_and(|footer| footer.is_valid_for(&file.object_meta));
+            || self.footers.get(location).is_some_and(|footer| footer.is_valid_for(&file.object_meta));
         let footer_reader = match is_local || is_cached() {
             true => None,
             false => Some(readers.create_reader(
@@ -154,42 +155,35 @@ impl ParquetFileReaderFactory for Readers {
                 &Default::default(),
             )?),
         };
-        let inner = readers.create_reader(partition, file, footer_bytes, &own)?;
-        let mut bytes_read = Count::new();
-        for metric in own.clone_inner().iter() {
-            if let MetricValue::Count { name, count } = metric.value()
-                && name == "bytes_scanned"
-            {
-                bytes_read = count.clone();
-            }
-            metrics.register(Arc::clone(metric));
-        }
-        let cached = (is_local && file_bytes > small_file::BYTES_MAX)
-            .then(|| (CachedFile::new(location.clone()), bytes_read));
+        let cached = (is_local && file.object_meta.size > small_file::BYTES_MAX)
+            .then(|| CachedFile::new(location.clone()));
         Ok(Box::new(Reader {
-            inner,
             footer_reader,
+            footer_bytes,
+            footers: Arc::clone(&self.footers),
             cached,
             pinned,
-            location,
+            file: file.object_meta,
             url,
-            file_bytes,
+            bytes_read: MetricBuilder::new(metrics).counter("bytes_scanned", partition),
             columns: Arc::clone(&self.columns),
             chunks: None,
         }))
     }
 }
 
+/// Takes the place of DataFusion's reader, which creates some twenty metrics for each file.
 struct Reader {
-    inner: Box<dyn AsyncFileReader + Send>,
     /// Set if the file is remote and its footer was not in the cache.
     footer_reader: Option<Box<dyn AsyncFileReader + Send>>,
-    /// For a large local file, the way around `inner`, and `inner`'s count of the bytes read.
-    cached: Option<(CachedFile, Count)>,
+    footer_bytes: Option<usize>,
+    footers: Arc<FileMetadataCache>,
+    /// Set for a large local file.
+    cached: Option<CachedFile>,
     pinned: Arc<PinnedFile>,
-    location: Path,
+    file: ObjectMeta,
     url: String,
-    file_bytes: u64,
+    bytes_read: Count,
     columns: Arc<Columns>,
     /// Known once the footer has been read.
     chunks: Option<Chunks>,
@@ -198,14 +192,14 @@ struct Reader {
 impl Reader {
     async fn fetch(&mut self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, ParquetError> {
         ranges.iter().try_for_each(|range| self.check(range))?;
-        if let Some((file, bytes_read)) = &mut self.cached
+        self.bytes_read.add(ranges.iter().map(|range| (range.end - range.start) as usize).sum());
+        if let Some(file) = &mut self.cached
             && let Some(parts) = file.read(ranges).await
             && file.status().is_some_and(|(bytes, modified_ms)| self.pinned.is_unchanged(bytes, modified_ms))
         {
-            bytes_read.add(parts.iter().map(Bytes::len).sum());
             return Ok(parts);
         }
-        self.inner.get_byte_ranges(ranges.to_vec()).await.map_err(|error| self.explain(error))
+        self.pinned.get_ranges(&self.file.location, ranges).await.map_err(|error| self.explain(error))
     }
 
     async fn stored_footer(
@@ -215,24 +209,31 @@ impl Reader {
         if let Some(reader) = self.footer_reader.take() {
             shared_footer::fill_cache(&self.url, reader, options.cloned()).await?;
         }
-        self.inner.get_metadata(options).await
+        let reader = DFParquetMetadata::new(self.pinned.as_ref(), &self.file)
+            .with_file_metadata_cache(Some(Arc::clone(&self.footers)))
+            .with_metadata_size_hint(self.footer_bytes)
+            .with_page_index_policy(options.map(ArrowReaderOptions::column_index_policy));
+        let footer = reader.fetch_metadata().await;
+        // The same text as from `footer_reader`.
+        footer.map_err(|error| {
+            ParquetError::General(format!(
+                "Failed to fetch metadata for file {}: {error}",
+                self.file.location
+            ))
+        })
     }
 
     /// A file whose footer is in the cache may have been deleted since.
-    fn explain(&self, error: ParquetError) -> ParquetError {
-        match &error {
-            ParquetError::External(cause)
-                if matches!(cause.downcast_ref(), Some(object_store::Error::NotFound { .. })) =>
-            {
-                ParquetError::External(Error::Vanished { path: self.url.clone() }.into())
-            }
-            _ => error,
-        }
+    fn explain(&self, error: object_store::Error) -> ParquetError {
+        ParquetError::External(match error {
+            object_store::Error::NotFound { .. } => Error::Vanished { path: self.url.clone() }.into(),
+            error => error.into(),
+        })
     }
 
     /// A corrupt footer may point outside the file. The store's refusal would pass for a failed read.
     fn check(&self, range: &Range<u64>) -> Result<(), ParquetError> {
-        match range.start <= range.end && range.end <= self.file_bytes {
+        match range.start <= range.end && range.end <= self.file.size {
             true => Ok(()),
             false => Err(ParquetError::EOF(format!("bytes {range:?} reach beyond the file"))),
         }
@@ -243,7 +244,8 @@ impl AsyncFileReader for Reader {
     fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
         async move {
             self.check(&range)?;
-            self.inner.get_bytes(range).await.map_err(|error| self.explain(error))
+            self.bytes_read.add((range.end - range.start) as usize);
+            self.pinned.get_range(&self.file.location, range).await.map_err(|error| self.explain(error))
         }
         .boxed()
     }
@@ -284,9 +286,9 @@ impl AsyncFileReader for Reader {
         async move {
             let footer = match self.stored_footer(options).await {
                 Ok(footer) => footer,
-                // DataFusion keeps only the text of the cause.
+                // The error has only the text of the cause.
                 Err(error) => {
-                    let change = self.pinned.change(&self.location).await;
+                    let change = self.pinned.change(&self.file.location).await;
                     return Err(change.map_or(error, |change| ParquetError::External(change.into())));
                 }
             };

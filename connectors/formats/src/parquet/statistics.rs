@@ -10,9 +10,9 @@ use datafusion::{
     common::{Result, Statistics, stats::Precision},
     datasource::physical_plan::parquet::metadata::DFParquetMetadata,
 };
-use parquet::{arrow::parquet_column, file::metadata::ParquetMetaData};
+use parquet::file::metadata::ParquetMetaData;
 
-use super::{bounds, time::FileTime};
+use super::{bounds, leaves, time::FileTime};
 use crate::schema::{self, retyped};
 
 /// Returns the statistics of each column of `table` in a file with the schema `file`.
@@ -25,10 +25,12 @@ pub fn of(footer: Arc<ParquetMetaData>, file: &Schema, table: &Schema, time: Fil
     let renamed = Schema::new(renamed.collect::<Vec<_>>());
     let stored = Arc::new(retyped::with_stored_types(file.fields(), renamed.fields()));
     let mut statistics = DFParquetMetadata::statistics_from_parquet_metadata(&footer, &stored)?;
+    let leaves = leaves::by_name(&footer, file);
     for (column, field) in statistics.column_statistics.iter_mut().zip(renamed.fields()) {
         // Writers may estimate this count.
         column.distinct_count = column.distinct_count.to_inexact();
-        if !is_bounded(&footer, file, field, time) {
+        let leaf = leaves.get(field.name().as_str());
+        if !leaf.is_some_and(|(leaf, stored)| is_bounded(&footer, *leaf, stored, field, time)) {
             (column.min_value, column.max_value) = (Precision::Absent, Precision::Absent);
         } else if field.data_type().is_floating() {
             // A bound of zero is written with the sign that makes it wider.
@@ -42,11 +44,7 @@ pub fn of(footer: Arc<ParquetMetaData>, file: &Schema, table: &Schema, time: Fil
 }
 
 /// Returns whether the column is read as it is stored, and every row group with values has bounds for it.
-fn is_bounded(footer: &ParquetMetaData, file: &Schema, field: &Field, time: FileTime) -> bool {
-    let Some((leaf, stored)) = parquet_column(footer.file_metadata().schema_descr(), file, field.name())
-    else {
-        return false;
-    };
+fn is_bounded(footer: &ParquetMetaData, leaf: usize, stored: &Field, field: &Field, time: FileTime) -> bool {
     let (from, to) = (stored.data_type(), field.data_type());
     let is_unchanged = (from == to || (from.is_string() && to.is_string())) && !time.changes(from, to);
     // A string that was truncated within a character is no bound.

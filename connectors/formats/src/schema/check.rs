@@ -1,5 +1,7 @@
 //! Checks a file's schema against a table's, and says which field does not fit.
 
+use std::collections::HashSet;
+
 use arrow::datatypes::{DataType, Field, Fields, Schema};
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::TablePath;
@@ -24,8 +26,9 @@ pub fn check(path: &str, file: &Schema, table: &Schema) -> Result<()> {
 /// column does not block the others. Returns the columns and nested fields that the file lacks.
 pub fn missing_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
     let mut check = Check { path, missing: Vec::new() };
+    let wanted: HashSet<&String> = wanted.fields().iter().map(|field| field.name()).collect();
     for (field, found) in table.fields().iter().zip(match_columns(file.fields(), table.fields())) {
-        if wanted.fields().find(field.name()).is_some() {
+        if wanted.contains(field.name()) {
             check.field(field.name(), file.fields(), found, field)?;
         }
     }

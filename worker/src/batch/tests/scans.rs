@@ -6,6 +6,7 @@ use datafusion::{
         arrow::ArrowWriter,
         file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion},
     },
+    prelude::ParquetReadOptions,
 };
 use thalweg_connector_core::{ConnectorList, ConnectorRegistry, Entry};
 use thalweg_files::{FilesystemConnector, filtered_scan::DROPPED_ROWS};
@@ -85,6 +86,38 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
             assert!(found == right && !right.is_empty(), "{sql}");
             assert!(counted(&lowered, DROPPED_ROWS) > 0, "{sql}");
         }
+    }
+}
+
+#[tokio::test]
+async fn consecutive_files_may_differ_in_partition_column_order_and_encoding() {
+    let folder = tempfile::tempdir().unwrap();
+    for number in 0..24 {
+        let rows = table(50, 100, number);
+        let mut order: Vec<_> = (0..rows.num_columns()).collect();
+        order.rotate_left(usize::from(number % 7 == 3));
+        let rows = rows.project(&order).unwrap();
+        let properties = WriterProperties::builder()
+            .set_writer_version(WriterVersion::PARQUET_2_0)
+            .set_dictionary_enabled(number % 5 != 1);
+        let partition = folder.path().join(format!("p={}", number / 3));
+        std::fs::create_dir_all(&partition).unwrap();
+        let file = std::fs::File::create(partition.join(format!("{number:02}.parquet"))).unwrap();
+        let mut writer = ArrowWriter::try_new(file, rows.schema(), Some(properties.build())).unwrap();
+        writer.write(&rows).unwrap();
+        writer.close().unwrap();
+    }
+    let session = SessionContext::new_with_config(config().with_target_partitions(2));
+    let options = ParquetReadOptions::default().table_partition_cols(vec![("p".to_owned(), DataType::Int64)]);
+    session.register_parquet("t", folder.path().to_str().unwrap(), options).await.unwrap();
+    for sql in [
+        "SELECT id, few FROM t WHERE dense > 5",
+        "SELECT id, p FROM t WHERE dense > 5",
+        "SELECT id FROM t WHERE id > p",
+    ] {
+        let right = expected(prepared(&session, sql).await).await.sorted();
+        let lowered = lower(prepared(&session, sql).await, true).unwrap();
+        assert!(run(lowered, PLENTY_BYTES).await.unwrap().sorted() == right && !right.is_empty(), "{sql}");
     }
 }
 

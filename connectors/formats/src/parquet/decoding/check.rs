@@ -39,6 +39,7 @@ pub trait CheckedColumn {
 }
 
 /// A condition on some of the columns that are read from a file.
+#[derive(Clone)]
 pub struct Check {
     /// Refers to the columns of `schema`.
     condition: Condition,
@@ -53,6 +54,7 @@ pub struct Check {
 }
 
 /// The outcomes for one dictionary.
+#[derive(Clone)]
 struct DictionaryOutcomes {
     dictionary: Arc<dyn Any + Send + Sync>,
     /// The outcome for each entry, then for NULL. Empty if one of them failed, which only a row may report.

@@ -10,14 +10,11 @@ use bytes::Bytes;
 use datafusion::{
     common::Result,
     physical_expr::{
-        PhysicalExprRef,
+        PhysicalExprRef, expressions,
         utils::{collect_columns, reassign_expr_columns},
     },
 };
-use parquet::{
-    arrow::parquet_column,
-    file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData},
-};
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData};
 
 use super::{
     Condition,
@@ -28,6 +25,7 @@ use super::{
     selection::Selection,
     values::Layout,
 };
+use crate::parquet::leaves;
 
 /// Batches of many columns have fewer rows, so that their buffers are reused and stay in the CPU's cache.
 const BATCH_VALUES_MAX: usize = 1 << 20;
@@ -35,6 +33,7 @@ const BATCH_VALUES_MAX: usize = 1 << 20;
 const WIDE_BATCH_ROWS_MIN: usize = 1024;
 
 /// Reads some columns of one file.
+#[derive(Clone)]
 pub struct Decoder {
     /// The columns that are read: first those of `projected`, then those that are only checked.
     leaves: Vec<(usize, Layout)>,
@@ -74,13 +73,14 @@ impl Decoder {
     ) -> Result<Option<Self>> {
         let projected = names(projection.iter());
         let checked = names(conditions.iter().map(|condition| &condition.expression));
-        let (mut leaves, mut fields) = (Vec::new(), Vec::new());
+        let stored = leaves::by_name(footer, stored);
+        let mut leaves = Vec::new();
+        let mut fields = Vec::new();
         for name in projected.iter().chain(checked.difference(&projected)) {
             let schema = footer.file_metadata().schema_descr();
-            let Some((leaf, field)) = parquet_column(schema, stored, name) else { return Ok(None) };
-            let is_readable =
-                footer.row_groups().iter().all(|group| is_readable(group.column(leaf), group.num_rows()));
-            let layout = Layout::of(&schema.column(leaf), field.data_type()).filter(|_| is_readable);
+            let Some(&(leaf, field)) = stored.get(name.as_str()) else { return Ok(None) };
+            let layout = Layout::of(&schema.column(leaf), field.data_type())
+                .filter(|_| is_leaf_readable(footer, leaf));
             let Some(layout) = layout else { return Ok(None) };
             leaves.push((leaf, layout));
             fields.push(Arc::clone(field));
@@ -88,9 +88,14 @@ impl Decoder {
         let (projected, read) = (Arc::new(Schema::new(&fields[..projected.len()])), Schema::new(fields));
         let checks =
             conditions.into_iter().map(|condition| Check::new(condition, &read)).collect::<Result<_>>()?;
-        let projection = projection.into_iter().map(|column| reassign_expr_columns(column, &projected));
+        let projection = projection.into_iter().map(|column| reassign(column, &projected));
         let projection = projection.collect::<Result<_>>()?;
         Ok(Some(Self { leaves, checks, projected, projection, output, selection: Selection::default() }))
+    }
+
+    /// Copies an unused decoder for a file with the same schema, unless an encoding is left to the library.
+    pub fn for_file(&self, footer: &ParquetMetaData) -> Option<Self> {
+        self.leaves.iter().all(|(leaf, _)| is_leaf_readable(footer, *leaf)).then(|| self.clone())
     }
 
     /// Returns the parts of the file that [`Self::start`] needs.
@@ -176,4 +181,18 @@ impl Decoder {
 
 fn names<'a>(expressions: impl Iterator<Item = &'a PhysicalExprRef>) -> BTreeSet<String> {
     expressions.flat_map(collect_columns).map(|column| column.name().to_owned()).collect()
+}
+
+fn is_leaf_readable(footer: &ParquetMetaData, leaf: usize) -> bool {
+    footer.row_groups().iter().all(|group| is_readable(group.column(leaf), group.num_rows()))
+}
+
+/// Makes an expression refer to a schema whose fields are sorted by name.
+fn reassign(expression: PhysicalExprRef, sorted: &Schema) -> Result<PhysicalExprRef> {
+    if let Some(column) = expression.downcast_ref::<expressions::Column>()
+        && let Ok(index) = sorted.fields().binary_search_by(|field| field.name().as_str().cmp(column.name()))
+    {
+        return Ok(Arc::new(expressions::Column::new(column.name(), index)));
+    }
+    reassign_expr_columns(expression, sorted)
 }

@@ -3,7 +3,7 @@
 use arrow::buffer::BooleanBuffer;
 
 /// Row numbers in ascending order.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Selection {
     window_rows: usize,
     count: usize,
