@@ -6,7 +6,7 @@ use std::{
     pin::pin,
     sync::{
         OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
@@ -133,8 +133,10 @@ pub struct TaskCounters {
     pub barrier: Counter,
     /// The number of stop-with-savepoint barriers that have reached the task.
     pub last_barriers: Counter,
-    /// The time that a batch needs because of fixed costs in this streaming task or downstream.
-    pub batch_ms: AtomicU32,
+    /// The rows that a streaming task takes from all its producers in the time of one batch.
+    pub input_limit_rows: AtomicU64,
+    /// The producers that share the input limit.
+    pub producers: AtomicUsize,
     /// Set while a source emits a batch in parts. A watermark between them would make more rows late.
     pub is_within_batch: AtomicBool,
     pub event_time: EventTime,

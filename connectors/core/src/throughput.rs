@@ -3,18 +3,26 @@
 //! This is the idea of Flink's buffer debloating (FLIP-183), with two additions. Sizes start small and grow with
 //! the rows that were processed, like TCP's slow start. And they stay large where a small batch takes as long.
 
-use std::{collections::VecDeque, time::Duration};
+use std::time::Duration;
 
 /// The time that one batch should take, unless batches have a high fixed cost.
-const BATCH_TIME: Duration = Duration::from_millis(100);
+pub const BATCH_TIME: Duration = Duration::from_millis(200);
 const BATCH_TIME_MAX: Duration = Duration::from_secs(30);
 /// Throughput is averaged over the time of this many batches.
 const RECENT_BATCHES: f64 = 4.0;
-/// A batch may take this many times its fixed cost.
-const FIXED_COST_FACTOR: u32 = 3;
-/// The fixed cost is estimated from this many of the latest batches.
-const SAMPLES_MIN: usize = 4;
-const SAMPLES_MAX: usize = 16;
+/// The fixed cost is estimated from the batches of about this many batch times.
+const FIT_BATCH_TIMES: f64 = 40.0;
+/// The bounds of the weight that earlier batches lose with each new one.
+const FIT_FADE_MIN: f64 = 0.01;
+const FIT_FADE_MAX: f64 = 0.9;
+/// Batch sizes must vary by this share of their mean to show a cost for each row.
+const SIZE_DEVIATION_MIN: f64 = 0.05;
+/// The rows of a batch may take this many times its fixed cost.
+const FIXED_COST_FACTOR: f64 = 2.0;
+/// At least this share of the time counts as the cost of rows, which bounds the harm of a wrong fit.
+const ROW_SHARE_MIN: f64 = 0.25;
+/// The batch time grows by at most this factor with each batch, since an estimate can be wrong.
+const GROWTH_MAX: f64 = 1.2;
 /// A sink's first flush has this many rows, and no full flush has fewer.
 const FLUSH_ROWS_MIN: usize = 64;
 
@@ -47,118 +55,110 @@ impl Throughput {
     }
 }
 
-/// Estimates the time that a batch takes however few rows it has, such as a round trip to a server.
-#[derive(Debug, Default)]
-pub struct FixedCost {
-    samples: VecDeque<(usize, Duration)>,
-    cost: Duration,
+/// Finds the smallest batches that cost little throughput.
+///
+/// Throughput times [`BATCH_TIME`] alone would shrink to one row wherever a batch has a high fixed cost, such as a
+/// round trip or a wait for a CPU. So time counts as fixed unless a least-squares fit shows that it grows with the rows.
+#[derive(Debug)]
+pub struct BatchSizer {
+    throughput: Throughput,
+    batch_time: Duration,
+    producers: f64,
+    /// Work since the last batch, such as for a watermark.
+    pending_time: Duration,
+    /// Fading sums over the batches of 1, rows, 1 / rows, seconds, and seconds / rows. The fit weighs a batch
+    /// by 1 / rows, so that the noise of large batches does not hide what small ones cost.
+    sums: [f64; 5],
 }
 
-impl FixedCost {
-    /// Records that a batch of `rows` took `time`.
-    pub fn record(&mut self, rows: usize, time: Duration) {
-        self.samples.truncate(SAMPLES_MAX - 1);
-        self.samples.push_front((rows.max(1), time));
-        // The quickest of the smallest batches and the slowest of the largest give the lowest estimate.
-        if let (Some(small), Some(large)) = (self.samples.iter().min(), self.samples.iter().max())
-            && self.samples.len() >= SAMPLES_MIN
-            && large.0 >= 2 * small.0
-        {
-            let share = small.0 as f64 / (large.0 - small.0) as f64;
-            self.cost = small.1.saturating_sub(large.1.saturating_sub(small.1).mul_f64(share));
+impl BatchSizer {
+    /// Starts with `first_rows`. Sizes are for one batch of each of the `producers` together.
+    pub fn new(first_rows: usize, producers: usize) -> Self {
+        let throughput = Throughput::new(first_rows);
+        Self {
+            throughput,
+            batch_time: BATCH_TIME,
+            producers: producers as f64,
+            pending_time: Duration::ZERO,
+            sums: [0.0; 5],
         }
-        self.cost = self.samples.iter().fold(self.cost, |cost, (_, time)| cost.min(*time));
     }
 
-    /// Returns how long a batch must be allowed to take, so that most of the time goes to its rows.
-    pub fn batch_time(&self) -> Duration {
-        self.cost * FIXED_COST_FACTOR
+    /// Records that a batch of `rows` took `time`. Time without rows is added to the next batch.
+    pub fn record(&mut self, rows: usize, time: Duration) {
+        self.pending_time += time;
+        if rows == 0 {
+            return;
+        }
+        let time = std::mem::take(&mut self.pending_time);
+        let fade =
+            (time.div_duration_f64(self.batch_time) / FIT_BATCH_TIMES).clamp(FIT_FADE_MIN, FIT_FADE_MAX);
+        let size = rows as f64;
+        let seconds = time.as_secs_f64();
+        for (sum, term) in self.sums.iter_mut().zip([1.0, size, 1.0 / size, seconds, seconds / size]) {
+            *sum = *sum * (1.0 - fade) + term;
+        }
+        let fixed_cost = self.fixed_cost();
+        let wanted = fixed_cost.mul_f64(FIXED_COST_FACTOR * self.producers);
+        self.batch_time = wanted.min(self.batch_time.mul_f64(GROWTH_MAX)).clamp(BATCH_TIME, BATCH_TIME_MAX);
+        let [batches, _, _, all_seconds, _] = self.sums;
+        let row_share = (1.0 - fixed_cost.as_secs_f64() * batches / all_seconds).max(ROW_SHARE_MIN);
+        self.throughput.record(rows, time.mul_f64(row_share), self.batch_time);
+    }
+
+    /// Returns the rows of this many batches, and at least one.
+    pub fn rows(&self, batches: u32) -> usize {
+        self.throughput.rows(batches)
+    }
+
+    /// Returns the time that a batch takes however few rows it has.
+    pub fn fixed_cost(&self) -> Duration {
+        let [_, rows, inverse_rows, seconds, seconds_per_row] =
+            self.sums.map(|sum| sum / self.sums[0].max(1.0));
+        // If all sizes are alike, all time counts as fixed. The sizes then grow, which shows the cost of a row.
+        let variance = (rows * inverse_rows - 1.0).max(SIZE_DEVIATION_MIN.powi(2));
+        let row_seconds = (seconds * inverse_rows - seconds_per_row) / variance;
+        Duration::from_secs_f64((seconds - rows * row_seconds).clamp(0.0, seconds))
     }
 }
 
 /// The rows that a sink may buffer. The limit doubles with each quick flush.
 #[derive(Debug)]
-pub struct FlushLimit {
-    throughput: Throughput,
-    fixed_cost: FixedCost,
-    flushes: u64,
-}
+pub struct FlushLimit(BatchSizer);
 
 impl Default for FlushLimit {
     fn default() -> Self {
-        Self { throughput: Throughput::new(1), fixed_cost: FixedCost::default(), flushes: 0 }
+        Self(BatchSizer::new(1, 1))
     }
 }
 
 impl FlushLimit {
     /// Records that a flush of `rows` took `time`.
     pub fn record(&mut self, rows: usize, time: Duration) {
-        self.flushes += 1;
-        self.fixed_cost.record(rows, time);
-        self.throughput.record(rows, time, self.fixed_cost.batch_time());
+        self.0.record(rows, time);
     }
 
     /// Returns the number of rows at which to flush.
     pub fn rows(&self) -> usize {
-        self.throughput.rows(4).max(varied(FLUSH_ROWS_MIN, self.flushes))
+        self.0.rows(4).max(FLUSH_ROWS_MIN)
     }
-}
-
-/// Returns the least size of the batch with this number: `rows`, and twice that for every eighth. A
-/// [`FixedCost`] shows only in batches of different sizes.
-pub fn varied(rows: usize, number: u64) -> usize {
-    if number % 8 == 7 { 2 * rows } else { rows }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Returns the sizes of 200 batches, given the microseconds that a batch of some number and size takes.
-    fn sizes(micros: impl Fn(u64, u64) -> u64) -> Vec<usize> {
-        let mut throughput = Throughput::new(1);
-        let mut fixed_cost = FixedCost::default();
-        let size = |number| {
-            let rows = throughput.rows(1).clamp(varied(1, number), 8192);
-            let time = Duration::from_micros(micros(number, rows as u64));
-            fixed_cost.record(rows, time);
-            throughput.record(rows, time, fixed_cost.batch_time());
-            rows
-        };
-        (0..200).map(size).collect()
-    }
-
-    #[test]
-    fn a_fast_consumer_soon_gets_full_batches() {
-        assert!(sizes(|_, rows| 20 + rows / 10)[45..].iter().all(|rows| *rows == 8192));
-    }
-
-    #[test]
-    fn a_slow_consumer_never_gets_a_large_batch() {
-        assert_eq!(sizes(|_, rows| 1_000 + rows * 10_000).into_iter().max(), Some(10));
-        assert_eq!(sizes(|_, rows| rows * 1_000_000).into_iter().max(), Some(2));
-    }
-
-    #[test]
-    fn one_slow_batch_shrinks_the_next() {
-        let sizes = sizes(|number, rows| if number < 100 { rows } else { rows * 10_000 });
-        assert!(sizes[100] == 8192 && sizes[101..].iter().all(|rows| *rows <= 11), "{sizes:?}");
-    }
-
-    #[test]
-    fn batches_grow_if_small_ones_take_as_long() {
-        assert_eq!(sizes(|_, rows| 1_000_000 + rows)[80..], [8192; 120]);
-    }
-
     #[test]
     fn flushes_are_small_only_if_their_rows_are_slow() {
-        for (fixed_ms, row_ms, expected) in [(5, 10, 64), (5, 0, 5_000), (2_000, 0, 5_000)] {
+        for (fixed_ms, row_ms, expected) in
+            [(5, 10, 64..=160), (5, 0, 5_000..=5_000), (2_000, 0, 5_000..=5_000)]
+        {
             let mut limit = FlushLimit::default();
-            for _ in 0..20 {
+            for _ in 0..30 {
                 let rows = limit.rows().min(5_000);
                 limit.record(rows, Duration::from_millis(fixed_ms + row_ms * rows as u64));
             }
-            assert_eq!(limit.rows().min(5_000), expected);
+            assert!(expected.contains(&limit.rows().min(5_000)), "{limit:?}");
         }
     }
 }

@@ -36,6 +36,7 @@ mod rolling_restart;
 mod savepoints;
 mod schedules;
 mod shared_queries;
+mod slow_sink;
 mod sql;
 mod state_on_disk;
 mod stream_kill;

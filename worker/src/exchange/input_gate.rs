@@ -6,11 +6,11 @@
 use std::{
     collections::{HashSet, VecDeque},
     sync::{Arc, atomic::Ordering::Relaxed},
-    time::Instant,
 };
 
 use arrow::{
     array::RecordBatch,
+    compute::concat_batches,
     datatypes::{Schema, SchemaRef},
 };
 use datafusion::{
@@ -20,7 +20,7 @@ use datafusion::{
     physical_plan::stream::RecordBatchStreamAdapter,
 };
 use futures::{
-    Stream, StreamExt as _, TryStreamExt as _,
+    FutureExt as _, Stream, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
 use parking_lot::Mutex;
@@ -36,7 +36,7 @@ use super::{
     credit::{RowCredit, RowWindow},
     data_client::{Received, RemoteChannel},
     declining::ProducerStream,
-    event::{Event, Signal},
+    event::Event,
     fetch_failed::FetchFailed,
     frame::OpenRequest,
     partition_store::chain,
@@ -44,6 +44,9 @@ use super::{
     subpartition_queue::{Item, QueueReader},
 };
 use crate::{counters::TaskCounters, with_schema::with_schema};
+
+/// Larger batches are not worth a copy.
+const MERGED_BYTES_MAX: usize = 1 << 20;
 
 /// The bytes that may be in flight to one gate. They are divided among its channels, within the limits below.
 const GATE_WINDOW_BYTES: usize = 16 << 20;
@@ -119,20 +122,20 @@ impl InputGates {
         Self { gates: self.gates.clone(), exchange, counters, opened }
     }
 
-    /// Returns one stream of events per producer of the pipelined `edge`. With `first_rows`, the rows in flight
-    /// start at batches of that size, and then follow the throughput.
+    /// Returns one stream of events per producer of the pipelined `edge`. With a `window`, the rows in flight
+    /// follow the task's input limit.
     pub fn events(
         &self,
         edge: EdgeId,
         schema: &SchemaRef,
-        first_rows: Option<usize>,
+        window: Option<RowWindow>,
     ) -> Result<Vec<BoxStream<'static, Result<Event>>>> {
         let gate = self.gate(edge)?;
         if gate.kind != ExchangeKind::Pipelined {
             return internal_err!("edge {edge} is blocking, and has no events");
         }
         self.opened.lock().extend(gate.producers.iter().map(|producer| producer.id));
-        let producers = self.producers(gate, &gate.producers, schema, first_rows);
+        let producers = self.producers(gate, &gate.producers, schema, window);
         // A task that had finished in its checkpoint never reads them.
         Ok(producers.map(|events| ProducerStream::new(events).boxed()).collect())
     }
@@ -158,13 +161,13 @@ impl InputGates {
         gate: &'a InputGate,
         producers: &'a [ResultPartitionLocation],
         schema: &'a SchemaRef,
-        first_rows: Option<usize>,
+        window: Option<RowWindow>,
     ) -> impl Iterator<Item = BoxStream<'static, Result<Event>>> + 'a {
         let subpartition = gate.subpartitions.first().map_or(0, |range| range.start);
         let window_bytes = window_bytes(gate);
         producers.iter().map(move |location| {
             let request = OpenRequest { partition: location.id, subpartition, window_bytes };
-            self.read(location.clone(), request, schema, first_rows.map(RowWindow::new)).boxed()
+            self.read(location.clone(), request, schema, window).boxed()
         })
     }
 
@@ -184,34 +187,48 @@ impl InputGates {
             schema: Arc::clone(schema),
         };
         let schema = Arc::clone(schema);
-        stream::try_unfold((source, window), move |(source, mut window)| {
+        stream::try_unfold((source, window, None), move |(source, mut window, mut peeked)| {
             let (counters, schema) = (Arc::clone(&counters), Arc::clone(&schema));
             async move {
                 let credit = match &mut window {
-                    Some(window) => window.asked(counters.batch_ms.load(Relaxed), Instant::now()),
+                    Some(window) => window
+                        .asked(counters.input_limit_rows.load(Relaxed), counters.producers.load(Relaxed)),
                     None => matches!(source, Source::Unopened { .. }).then_some(RowCredit::UNLIMITED),
                 };
                 let mut source = source.opened().await.map_err(external)?;
                 if let Some(credit) = credit {
                     source.grant(credit);
                 }
-                let next = source.next(request.partition).await.map_err(external)?;
-                let Some((event, bytes)) = next else { return Ok(None) };
-                counters.bytes_in.add(bytes as u64);
-                let event = match event {
-                    Event::Rows(batch) => {
-                        counters.records_in.add(batch.num_rows() as u64);
-                        Event::Rows(with_schema(&batch, &schema)?)
-                    }
-                    event => event,
+                let next = match Option::take(&mut peeked) {
+                    Some(next) => next,
+                    None => source.next(request.partition).await.map_err(external)?,
                 };
-                // The wait for other inputs' barriers says nothing about the consumer's speed.
-                let is_barrier = matches!(event, Event::Signal(Signal::Barrier(_)));
-                if let Some(window) = window.as_mut().filter(|_| !is_barrier) {
-                    let rows = if let Event::Rows(batch) = &event { batch.num_rows() } else { 0 };
-                    window.taken(rows, Instant::now());
+                let Some((event, mut bytes)) = next else { return Ok(None) };
+                let Event::Rows(batch) = event else { return Ok(Some((event, (source, window, None)))) };
+                let mut rows = batch.num_rows() as u64;
+                let mut batches = vec![with_schema(&batch, &schema)?];
+                while peeked.is_none()
+                    && bytes < MERGED_BYTES_MAX
+                    && window.is_some_and(|window| window.wants_more(rows))
+                    && let Some(next) = source.next(request.partition).now_or_never()
+                {
+                    match next.map_err(external)? {
+                        Some((Event::Rows(batch), batch_bytes)) => {
+                            rows += batch.num_rows() as u64;
+                            bytes += batch_bytes;
+                            batches.push(with_schema(&batch, &schema)?);
+                        }
+                        other => peeked = Some(other),
+                    }
                 }
-                Ok(Some((event, (source, window))))
+                counters.bytes_in.add(bytes as u64);
+                counters.records_in.add(rows);
+                if let Some(window) = &mut window {
+                    window.taken(rows, counters.records_in.get());
+                }
+                let batch =
+                    if batches.len() == 1 { batches.remove(0) } else { concat_batches(&schema, &batches)? };
+                Ok(Some((Event::Rows(batch), (source, window, peeked))))
             }
         })
     }
@@ -257,7 +274,7 @@ impl Source {
         }
     }
 
-    /// Returns the next event with its size in bytes, or `None` at the end.
+    /// Returns the next event with its size in bytes, or `None` at the end. This method is cancel safe.
     async fn next(&mut self, partition: ResultPartitionId) -> Result<Option<(Event, usize)>, FetchFailed> {
         let failed = |why: String| FetchFailed { partition, why };
         match self {

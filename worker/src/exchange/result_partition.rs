@@ -286,15 +286,10 @@ impl PartitionWriter {
         self.first_credit = Some(RowCredit::first(first_rows as u64));
     }
 
-    /// Returns the longest time that a consumer needs for a batch because of fixed costs.
-    pub fn batch_ms(&self) -> u32 {
-        self.partition
-            .queues()
-            .iter()
-            .filter_map(QueueWriter::credit)
-            .map(|credit| credit.batch_ms)
-            .max()
-            .unwrap_or(0)
+    /// Returns [`QueueWriter::sent_and_batch_rows`] for each consumer.
+    pub fn channels(&self) -> impl Iterator<Item = (u64, u64)> {
+        let first = self.first_credit.unwrap_or(RowCredit::UNLIMITED);
+        self.partition.queues().iter().map(move |queue| queue.sent_and_batch_rows(first))
     }
 
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer

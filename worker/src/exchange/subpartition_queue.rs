@@ -131,6 +131,13 @@ impl QueueWriter {
         *self.credit.borrow()
     }
 
+    /// Returns all rows sent, and the rows that the consumer takes in one batch. One that is gone sets no limit.
+    pub fn sent_and_batch_rows(&self, first: RowCredit) -> (u64, u64) {
+        let credit =
+            if self.items.is_closed() { RowCredit::UNLIMITED } else { self.credit().unwrap_or(first) };
+        (self.sent_rows.load(Relaxed), credit.batch_rows)
+    }
+
     /// Waits until the consumer has room for more rows, or is gone. `first` applies until it grants a credit.
     pub async fn wait_for_room(&self, first: RowCredit, backpressure: &Stopwatch) {
         let sent_rows = self.sent_rows.load(Relaxed);

@@ -162,7 +162,8 @@ async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer
             counters: Arc::default(),
             opened: Arc::default(),
         };
-        let mut events = gates.events(EDGE, &schema, Some(1)).unwrap().remove(0);
+        gates.counters.input_limit_rows.store(3, std::sync::atomic::Ordering::Relaxed);
+        let mut events = gates.events(EDGE, &schema, Some(Default::default())).unwrap().remove(0);
 
         let _demand = writer.write(batch(0..3, None)).await.unwrap();
         let mut first = Box::pin(writer.wait_for_room());
@@ -171,6 +172,22 @@ async fn a_streaming_producer_waits_until_its_rows_are_processed_or_the_consumer
         assert!(poll!(first.as_mut()).is_pending());
         assert!(poll!(events.try_next()).is_pending());
         first.await;
+
+        // Only a local queue is sure to have all of them ready.
+        if consumer == 0 {
+            for ends_merge in [false, true, false] {
+                let _demand = writer.write(batch(0..1, None)).await.unwrap();
+                writer.flush().await.unwrap();
+                if ends_merge {
+                    writer.signal(super::event::Signal::Idle).await.unwrap();
+                }
+            }
+            tokio::task::yield_now().await;
+            for taken_rows in [5, 5, 6] {
+                assert!(events.try_next().await.unwrap().is_some());
+                assert_eq!(gates.counters.records_in.get(), taken_rows);
+            }
+        }
 
         let _demand = writer.write(batch(3..9, None)).await.unwrap();
         let mut second = pin!(writer.wait_for_room());

@@ -59,6 +59,7 @@ use crate::{
     batch::lower_frame_offsets,
     counters::TaskCounters,
     exchange::{
+        credit::RowWindow,
         event::{Event, Signal},
         input_gate::InputGates,
     },
@@ -386,7 +387,6 @@ impl InputOpener<'_> {
         let timing = Timing {
             idle_timeout: (!idle.is_zero()).then_some(idle),
             rows_per_second: (rate > 0).then_some(rate),
-            first_rows: first_rows(self.descriptor, &self.context),
             full_rows: self.context.session_config().batch_size(),
         };
         let batch_rows = timing.batch_rows();
@@ -497,11 +497,10 @@ impl InputOpener<'_> {
     ) -> Result<Producers, TaskError> {
         let schema: SchemaRef =
             codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
-        let first_rows = Some(first_rows(self.descriptor, &self.context));
+        let window = Some(RowWindow::default());
         let mut producers = Vec::new();
         for edge in edges {
-            producers
-                .extend(gates.events(*edge, &schema, first_rows)?.into_iter().map(|events| (side, events)));
+            producers.extend(gates.events(*edge, &schema, window)?.into_iter().map(|events| (side, events)));
         }
         Ok(producers)
     }

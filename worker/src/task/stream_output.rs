@@ -94,9 +94,9 @@ impl StreamOutput {
         self.edges.iter_mut().chain(&mut self.late).for_each(|edge| edge.limit_rows(first_rows));
     }
 
-    /// Returns the longest time that a consumer needs for a batch because of fixed costs.
-    pub fn batch_ms(&self) -> u32 {
-        self.edges.iter().chain(&self.late).map(PartitionWriter::batch_ms).max().unwrap_or(0)
+    /// Returns the [`PartitionWriter::channels`] of all edges.
+    pub fn channels(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.edges.iter().chain(&self.late).flat_map(PartitionWriter::channels)
     }
 
     /// Writes a batch to every destination. Returns `Demand::Over` if no destination wants more.

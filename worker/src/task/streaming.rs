@@ -22,12 +22,12 @@ use tokio::{
 };
 
 use super::{
-    batch_cost::BatchCost,
     checkpointing::{Checkpointing, SyncPart},
     ended::TaskError,
     explained::explained,
     input::{InputElement, TaskInput},
     stream_output::StreamOutput,
+    work_timer::WorkTimer,
 };
 use crate::{
     counters::TaskCounters,
@@ -102,10 +102,10 @@ impl StreamingTask {
         let mut buffered_since = None;
         let mut was_idle = false;
         let mut has_woken = false;
-        let mut cost = BatchCost::new(self.input.producers());
+        let mut work = WorkTimer::new(self.first_rows, self.input.producers(), counters);
         loop {
             if !self.chain.is_full() {
-                cost.asked(output, counters);
+                work.stop(output, counters);
             }
             // Yield regularly, even if the source is always ready.
             tokio::task::consume_budget().await;
@@ -136,6 +136,7 @@ impl StreamingTask {
                     continue;
                 }
                 () = self.response_ready.notified() => {
+                    work.start(0, counters);
                     if self.emit_lookup_results(&mut out, output, counters).await? == Flow::Stop {
                         return self.close().await;
                     }
@@ -154,6 +155,7 @@ impl StreamingTask {
                 // These come last, because setting a timer can cost a system call and wake another thread.
                 () = async { if !is_overdue { until(wake_at_ms.map(instant_of)).await } } => {
                     has_woken = true;
+                    work.start(0, counters);
                     if self.fire_timers(&mut out, output, counters).await? == Flow::Stop {
                         return self.close().await;
                     }
@@ -179,7 +181,7 @@ impl StreamingTask {
                 }
                 arrival => {
                     was_idle |= is_idle_marker(&arrival);
-                    self.process(arrival, &mut out, &mut cost, counters)
+                    self.process(arrival, &mut out, &mut work, counters)
                 }
             };
             self.explain(processed).await?;
@@ -205,16 +207,17 @@ impl StreamingTask {
         &mut self,
         arrival: InputElement,
         out: &mut Vec<Element>,
-        cost: &mut BatchCost,
+        work: &mut WorkTimer,
         counters: &TaskCounters,
     ) -> Result<(), DataFusionError> {
         match arrival {
             InputElement::Rows(side, batch) => {
                 self.at_end = false;
-                cost.taken(batch.num_rows(), counters);
+                work.start(batch.num_rows(), counters);
                 self.chain.rows(side, batch, out)
             }
             InputElement::Time(TimeChange::Advanced(watermark)) => {
+                work.start(0, counters);
                 counters.event_time.note_input(watermark);
                 self.advance(watermark, out)
             }

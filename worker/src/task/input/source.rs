@@ -79,8 +79,6 @@ pub struct Timing {
     pub idle_timeout: Option<Duration>,
     /// The rate limit per subtask, if any.
     pub rows_per_second: Option<u64>,
-    /// The size of the first batch.
-    pub first_rows: usize,
     /// The size of a full batch.
     pub full_rows: usize,
 }
@@ -129,7 +127,7 @@ impl SourceInput {
         counters: Arc<TaskCounters>,
     ) -> Self {
         let (splits, queued) = Default::default();
-        let Timing { idle_timeout, rows_per_second, first_rows, .. } = timing;
+        let Timing { idle_timeout, rows_per_second, .. } = timing;
         let rate_limiter = rows_per_second.map(RateLimiter::new);
         Self {
             uid,
@@ -140,7 +138,7 @@ impl SourceInput {
             started: None,
             awaits_split: true,
             rate_limiter,
-            batch_size: BatchSize::new(first_rows, timing.batch_rows()),
+            batch_size: BatchSize::new(timing.batch_rows()),
             divided_split: None,
             splits,
             queued,
@@ -223,7 +221,7 @@ impl SourceInput {
                 self.end_batch();
                 continue;
             }
-            let rows = self.batch_size.asked(self.counters.batch_ms.load(Relaxed), Instant::now().into_std());
+            let rows = self.batch_size.asked(self.counters.input_limit_rows.load(Relaxed) as usize);
             self.reader.limit_batch_rows(rows);
             let backlog_rows = self.reader.backlog_rows();
             *self.counters.backlog_rows.lock() = backlog_rows;
@@ -298,7 +296,7 @@ impl SourceInput {
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
                 let has_backlog = !self.reader.has_caught_up() && self.reader.backlog_rows() > Some(0);
-                self.batch_size.taken(batch.num_rows(), has_backlog, Instant::now().into_std());
+                self.batch_size.taken(batch.num_rows(), has_backlog);
                 if self.batch_size.is_within_batch() {
                     self.divided_split = Some(split);
                     self.counters.is_within_batch.store(true, Relaxed);
