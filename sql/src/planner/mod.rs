@@ -49,7 +49,7 @@ use thalweg_graph::{
     VertexId, VertexOutput,
     adaptivity::Adaptivity,
     exchange::ExchangeKind,
-    fetch_interval::record_sink_delay,
+    fetch_interval::{record_shuffles, record_sink_delay},
     options::{self, InvalidValue, MemorySize, ShuffleMode},
     sql_error::{Position, SqlErrorCode},
     table::{Column, SinkDescriptor},
@@ -170,6 +170,8 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
             }
             replay::of(&tables, &sinks, request.connectors).record(&mut job_options);
             record_sink_delay(&mut job_options, sink_delay(&vertices, request.connectors));
+            let inner = vertices.iter().filter(|vertex| vertex.output == VertexOutput::Edges);
+            record_shuffles(&mut job_options, inner.map(|vertex| vertex.id).collect(), &edges);
             (vertices, edges, meanings)
         }
     };

@@ -9,7 +9,6 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
 use arrow::datatypes::SchemaRef;
@@ -30,7 +29,7 @@ use thalweg_graph::{
     VertexOutput,
     checkpoint::{Barrier, SubtaskSnapshot},
     exchange::{ExchangeKind, ExchangeReport, PartitionSizes, Partitioning},
-    options,
+    fetch_interval,
     profile::{self, TaskProfile},
     table::{Committable, SinkDescriptor},
     task::SPLITS_REPORTED_MAX,
@@ -480,10 +479,9 @@ impl TaskAttempt {
         edges: &[Arc<ResultPartition>],
         result: Option<&Arc<ResultOutput>>,
     ) -> Result<Vec<Committable>, TaskError> {
-        let buffer_timeout: Duration = self
-            .descriptor
-            .options
-            .get(&options::BUFFER_TIMEOUT)
+        let vertex = self.descriptor.attempt.subtask.vertex;
+        let is_source = self.descriptor.inputs.is_empty();
+        let buffer_timeout = fetch_interval::buffer_timeout(&self.descriptor.options, vertex, is_source)
             .map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))?;
         let (schema, context, stream) = (work.schema(), Arc::clone(work.context()), work.sink());
         let late = work.late();

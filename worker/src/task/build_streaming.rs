@@ -24,9 +24,8 @@ use thalweg_connector_core::{
     source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
-    CheckpointId, EdgeId, FailureKind, TaskDescriptor, VertexOutput,
+    CheckpointId, EdgeId, FailureKind, TaskDescriptor,
     checkpoint::{Barrier, Manifest, SubtaskSnapshot},
-    exchange::Partitioning,
     fetch_interval,
     options::{self, Key, Value},
     task::TaskSplits,
@@ -410,9 +409,7 @@ impl InputOpener<'_> {
     }
 
     fn fetch_interval(&self) -> Result<Duration, TaskError> {
-        let is_shuffled = *self.descriptor.output == VertexOutput::Edges
-            && self.descriptor.outputs.iter().all(|edge| !matches!(edge.partitioning, Partitioning::Forward));
-        let interval = fetch_interval::of(&self.descriptor.options, is_shuffled);
+        let interval = fetch_interval::of(&self.descriptor.options, self.descriptor.attempt.subtask.vertex);
         interval.map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))
     }
 
