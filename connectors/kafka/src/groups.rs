@@ -13,10 +13,11 @@ use thalweg_connector_core::{
 use tokio::sync::mpsc;
 
 use crate::{
-    log::{Decompressor, FetchedLog, Records},
+    log::{Decompressor, Records},
     offsets::Range,
-    poller::Fetched,
+    poller::{Fetched, SplitLog},
     rows::SchemaLoader,
+    topics::TopicId,
 };
 
 /// What the reader handles next. A lag is the number of offsets that follow, in all partitions.
@@ -26,6 +27,7 @@ pub enum Input {
     /// `next` is the offset after the records, and after any markers or aborted records that follow them.
     Group {
         split: usize,
+        topic_id: Option<TopicId>,
         records: Records,
         next: i64,
         lag: Option<u64>,
@@ -38,7 +40,7 @@ struct Groups {
     records_max: usize,
     limit: BatchLimit,
     decompressor: Decompressor,
-    logs: VecDeque<(usize, FetchedLog)>,
+    logs: VecDeque<SplitLog>,
     /// The offsets after `logs`.
     lag: Option<u64>,
 }
@@ -73,19 +75,21 @@ impl Groups {
                 }
             }
         }
-        let Some((split, mut log)) = self.logs.pop_front() else { return Ok(Some(Input::Lag(self.lag))) };
+        let Some(SplitLog { split, topic_id, mut log }) = self.logs.pop_front() else {
+            return Ok(Some(Input::Lag(self.lag)));
+        };
         let limit =
             if log.offsets_left() <= UNDIVIDED_ROWS_MAX as u64 { usize::MAX } else { self.limit.get() };
         let records = log.take(self.records_max.min(limit), &mut self.decompressor)?;
         let next = log.offsets.start;
         if !log.offsets.is_empty() {
             // The partitions take turns, so that none becomes idle or holds back the watermark.
-            self.logs.push_back((split, log));
+            self.logs.push_back(SplitLog { split, topic_id, log });
         }
         self.loader.load(&records).await?;
         let lag = self
             .lag
-            .map(|lag| self.logs.iter().map(|(_, log)| log.offsets_left()).fold(lag, u64::saturating_add));
-        Ok(Some(Input::Group { split, records, next, lag }))
+            .map(|lag| self.logs.iter().map(|left| left.log.offsets_left()).fold(lag, u64::saturating_add));
+        Ok(Some(Input::Group { split, topic_id, records, next, lag }))
     }
 }

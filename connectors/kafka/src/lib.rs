@@ -25,6 +25,7 @@ mod columns;
 mod topics;
 mod creation;
 mod offsets;
+mod position;
 mod progress;
 mod rows;
 mod dead_letters;

@@ -8,11 +8,11 @@ use std::{
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream::BoxStream};
-use krafka::consumer::TopicPartition;
-use serde::{Deserialize, Serialize};
+use krafka::{__private::kafka_metadata, consumer::TopicPartition};
 use thalweg_connector_core::{
     batch_limit::BatchLimit,
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::{FetchInterval, OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::table::TableDescriptor;
@@ -27,36 +27,18 @@ use crate::{
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
     poller::{Fetched, IdleOffsets, Poller, missing_partition},
+    position::{OffsetOrigin, PartitionPosition, remaining_ranges},
     rows::{MalformedRecord, RowDecoder},
-    topics,
+    topics::{self, TopicId},
 };
 
 /// Each reader logs only this many malformed records individually.
 const MALFORMED_LOGGED_MAX: u64 = 10;
 
-/// The checkpointed state of one partition, stored as JSON.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Position {
-    topic: String,
-    partition: i32,
-    /// The next offset to read.
-    next: i64,
-    /// The stop offset, exclusive.
-    #[serde(default)]
-    stop: Option<i64>,
-}
-
-impl Position {
-    fn decode(position: &SplitPosition) -> Result<Self> {
-        serde_json::from_slice(&position.position).map_err(|error| {
-            Error::Internal(format!("the position of split `{}` cannot be read: {error}", position.split))
-        })
-    }
-}
-
 /// An assigned partition. `next` advances only as rows are emitted, so that it is safe to checkpoint.
 struct Split {
     partition: TopicPartition,
+    topic_id: Option<TopicId>,
     next: i64,
     stop: Option<i64>,
     ended: bool,
@@ -92,6 +74,8 @@ enum Pending {
 /// Reads a subtask's partitions, each as its own split.
 pub struct KafkaReader {
     client: Client,
+    /// As of the start, because the brokers' address may come to lead to a mirror.
+    cluster_id: Option<String>,
     options: KafkaOptions,
     /// Spawned at the first read, when its interval is known.
     poller: Option<(Poller, mpsc::Sender<Result<Fetched>>)>,
@@ -119,7 +103,7 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
     own.retain(|partition| topics::is_own(partition, request.subtask));
     let ranges = match request.restored {
         None => offsets::ranges(&client, &options, own).await?,
-        Some(positions) => restored(&client, &options, own, positions, request.subtask).await?,
+        Some(positions) => restored(&client, table, &options, own, positions, request.subtask).await?,
     };
     let ranges = offsets::check_start_offsets(&client, ranges, &request.scan.table).await?;
     let rows = RowDecoder::new(table, &options, request.scan.projection.as_deref(), &request.schema)?;
@@ -131,23 +115,25 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
 /// start at their earliest offset, except in a bounded table, which ignores them.
 async fn restored(
     client: &Client,
+    table: &TableDescriptor,
     options: &KafkaOptions,
     own: Vec<TopicPartition>,
     positions: &[SplitPosition],
     subtask: Subtask,
 ) -> Result<Vec<Range>> {
-    let mut ranges = Vec::new();
+    let mut own_positions = Vec::new();
     for position in positions {
-        let Position { topic, partition, next, stop } = Position::decode(position)?;
-        let partition = TopicPartition::new(topic, partition);
+        let position = PartitionPosition::decode(position)?;
+        let partition = position.topic_partition();
         if !topics::is_own(&partition, subtask) {
             continue;
         }
         if !own.contains(&partition) {
             return Err(missing_partition(&partition.topic, partition.partition));
         }
-        ranges.push(Range { partition, start: next, stop });
+        own_positions.push(position);
     }
+    let mut ranges = remaining_ranges(client, &own_positions, &LossPolicy::of(table)).await?;
     if options.bounded.is_some() {
         return Ok(ranges);
     }
@@ -178,6 +164,7 @@ impl KafkaReader {
         let records_max =
             client.properties.size("max.poll.records").map_or(batch_rows, |max| batch_rows.min(max as usize));
         let mut reader = Self {
+            cluster_id: kafka_metadata(&client.kafka).cluster_id(),
             auto_commit: AutoCommit::start(&client, &options, table),
             client,
             options,
@@ -201,7 +188,8 @@ impl KafkaReader {
         for Range { partition, start, stop } in ranges {
             let number = self.splits.len();
             self.partitions.insert(partition.clone());
-            self.splits.push(Split { partition, next: start, stop, ended: false, skipped: None });
+            let topic_id = topics::id(&self.client, &partition.topic);
+            self.splits.push(Split { partition, topic_id, next: start, stop, ended: false, skipped: None });
             self.pending.push_back(Pending::Begin(number));
         }
     }
@@ -211,7 +199,8 @@ impl KafkaReader {
         match input {
             Input::Discovered(ranges) => self.add_ranges(ranges),
             Input::Lag(lag) => self.lag = lag,
-            Input::Group { split, records, next, lag } => {
+            Input::Group { split, topic_id, records, next, lag } => {
+                self.splits[split].topic_id = topic_id;
                 self.lag = lag;
                 let mut malformed = Vec::new();
                 let batch = self.rows.decode(&records, &mut malformed)?;
@@ -350,8 +339,13 @@ impl SourceReader for KafkaReader {
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         let position = |split: &Split| {
             let TopicPartition { topic, partition, .. } = &split.partition;
-            let position =
-                Position { topic: topic.clone(), partition: *partition, next: split.next, stop: split.stop };
+            let position = PartitionPosition {
+                topic: topic.clone(),
+                partition: *partition,
+                next: split.next,
+                stop: split.stop,
+                origin: OffsetOrigin::new(self.cluster_id.clone(), split.topic_id),
+            };
             let bytes = serde_json::to_vec(&position).map_err(|error| Error::Internal(error.to_string()))?;
             Ok(SplitPosition { split: split.name(), position: bytes.into() })
         };
@@ -366,7 +360,7 @@ impl SourceReader for KafkaReader {
         let Some(group) = self.options.properties.commit_group() else { return Ok(()) };
         let mut offsets = HashMap::new();
         for position in positions {
-            let Position { topic, partition, next, .. } = Position::decode(position)?;
+            let PartitionPosition { topic, partition, next, .. } = PartitionPosition::decode(position)?;
             let partition = TopicPartition::new(topic, partition);
             if self.partitions.contains(&partition) {
                 offsets.insert(partition, next);

@@ -1,6 +1,7 @@
 //! Discovers a table's partitions and assigns them to subtasks.
 
 use krafka::{
+    __private::kafka_metadata,
     KrafkaError,
     admin::{DescribeTopicsOptions, ListTopicsOptions},
     consumer::TopicPartition,
@@ -16,6 +17,16 @@ use crate::{
     error::KafkaError,
     options::Topics,
 };
+
+/// Tells a topic from an earlier one with its name (KIP-516).
+pub type TopicId = [u8; 16];
+/// What the metadata has for brokers before 2.8.
+pub const NO_TOPIC_ID: TopicId = [0; 16];
+
+/// Returns a topic's id from the cached metadata.
+pub fn id(client: &Client, topic: &str) -> Option<TopicId> {
+    Some(kafka_metadata(&client.kafka).topic_arc(topic)?.topic_id).filter(|id| *id != NO_TOPIC_ID)
+}
 
 /// Lists the partitions of the table's topics, sorted by topic and partition id.
 pub async fn partitions(client: &Client, topics: &Topics) -> Result<Vec<TopicPartition>> {

@@ -31,8 +31,7 @@ use tokio::{
 };
 
 use self::{
-    partition::{Partition, Step, TopicId},
-    recovery::Retries,
+    partition::{Partition, Step},
     requests::FetchSettings,
 };
 use crate::{
@@ -41,7 +40,7 @@ use crate::{
     log::{self, FetchedLog},
     offsets::{self, Range},
     options::KafkaOptions,
-    topics,
+    topics::{self, TopicId},
 };
 
 /// A message from the poller to the reader. Both number the partitions in the order of their ranges.
@@ -49,7 +48,15 @@ pub enum Fetched {
     /// Newly discovered partitions, whose records will follow.
     Discovered(Vec<Range>),
     /// One broker's response. `lag` is the number of offsets after it, once every partition has answered.
-    Logs { logs: Vec<(usize, FetchedLog)>, lag: Option<u64> },
+    Logs { logs: Vec<SplitLog>, lag: Option<u64> },
+}
+
+/// What was fetched for the partition with the number `split`.
+pub struct SplitLog {
+    pub split: usize,
+    /// Travels with the offsets, so that a checkpoint never pairs those of one topic with the id of another.
+    pub topic_id: Option<TopicId>,
+    pub log: FetchedLog,
 }
 
 /// The partitions that have no more records or keep failing, by their numbers. Each has its offset, and the time
@@ -73,9 +80,8 @@ pub struct Poller {
     caught_up: Option<i32>,
     pub interval: Option<FetchInterval>,
     pub idle_offsets: IdleOffsets,
-    retries: Retries,
     /// What the next message will hold.
-    logs: Vec<(usize, FetchedLog)>,
+    logs: Vec<SplitLog>,
 }
 
 /// The outcome of something that the poller has waited for.
@@ -115,7 +121,6 @@ impl Poller {
             caught_up: None,
             interval: None,
             idle_offsets: IdleOffsets::default(),
-            retries: Retries::new(Instant::now()),
             logs: Vec::new(),
         };
         poller.add_ranges(ranges);
@@ -141,9 +146,8 @@ impl Poller {
                 unknown.push(self.partitions.len());
             }
             self.numbers.insert(range.partition.clone(), self.partitions.len());
-            self.partitions.push(Partition::new(range));
+            self.partitions.push(Partition::new(range, topics::id(&self.client, &range.partition.topic)));
         }
-        self.retries = Retries::new(Instant::now());
         if !unknown.is_empty() {
             self.refresh_metadata(unknown);
         }
@@ -157,10 +161,13 @@ impl Poller {
             let lag = self.partitions.iter().map(Partition::lag).sum();
             if !self.logs.is_empty() || lag != reported_lag {
                 reported_lag = lag;
+                let sending = Instant::now();
                 // A send fails only if the reader was dropped, which ends this task.
                 let _ = sender.send(Ok(Fetched::Logs { logs: std::mem::take(&mut self.logs), lag })).await;
-                // After the send, because backpressure is no outage.
-                self.retries = Retries::new(Instant::now());
+                let blocked = sending.elapsed();
+                self.partitions
+                    .iter_mut()
+                    .for_each(|partition| partition.retries.discount_backpressure(blocked));
             }
             self.send_requests().await?;
             let Some(completed) = self.running.join_next().await else { return Ok(()) };
@@ -286,7 +293,11 @@ impl Poller {
                 } else {
                     self.idle_offsets.lock().remove(&number);
                 }
-                self.logs.extend(log.map(|log| (number, log)));
+                self.logs.extend(log.map(|log| SplitLog {
+                    split: number,
+                    topic_id: partition.topic_id,
+                    log,
+                }));
             }
         }
         if !self.logs.is_empty() {
@@ -295,8 +306,6 @@ impl Poller {
         } else if let Some(number) = first_with_bytes {
             // A broker never cuts the first entry, so the next fetch would get no further.
             return Err(log::damaged(&self.partitions[number].id, self.partitions[number].next));
-        } else if self.partitions.iter().all(|partition| !partition.is_failing) {
-            self.retries = Retries::new(now);
         }
         Ok(())
     }

@@ -6,16 +6,12 @@ use bytes::Bytes;
 use krafka::{__private::protocol::FetchPartitionResponse, consumer::TopicPartition};
 use tokio::time::Instant;
 
-use super::requests::FetchSettings;
+use super::{recovery::Retries, requests::FetchSettings};
 use crate::{
     log::{self, FetchedLog},
     offsets::Range,
+    topics::{NO_TOPIC_ID, TopicId},
 };
-
-/// Tells a topic from an earlier one with its name (KIP-516).
-pub type TopicId = [u8; 16];
-/// What the metadata has for brokers before 2.8.
-const NO_TOPIC_ID: TopicId = [0; 16];
 
 pub struct Partition {
     pub id: Arc<TopicPartition>,
@@ -40,6 +36,7 @@ pub struct Partition {
     /// Whether a request for the partition is under way.
     pub is_busy: bool,
     pub is_failing: bool,
+    pub retries: Retries,
 }
 
 /// The request that a partition needs next.
@@ -60,10 +57,10 @@ pub enum Step {
 }
 
 impl Partition {
-    pub fn new(range: &Range) -> Self {
+    pub fn new(range: &Range, topic_id: Option<TopicId>) -> Self {
         Self {
             id: Arc::new(range.partition.clone()),
-            topic_id: None,
+            topic_id,
             deleted_topic_id: None,
             assigned: Instant::now(),
             next: range.start,
@@ -75,6 +72,7 @@ impl Partition {
             served: None,
             is_busy: false,
             is_failing: false,
+            retries: Retries::new(Instant::now()),
         }
     }
 
@@ -122,6 +120,7 @@ impl Partition {
         now: Instant,
     ) -> Option<FetchedLog> {
         self.is_failing = false;
+        self.retries = Retries::new(now);
         self.replica = match answer.preferred_read_replica {
             replica @ 0.. => Some((replica, now + settings.replica_lifetime)),
             _ => self.replica.filter(|(_, until)| now < *until),
@@ -144,6 +143,7 @@ impl Partition {
         self.next = offset.min(self.stop.unwrap_or(i64::MAX));
         self.fetched_epoch = None;
         self.is_failing = false;
+        self.retries = Retries::new(Instant::now());
         FetchedLog::new(Arc::clone(&self.id), self.next..self.next, Bytes::new(), Vec::new())
     }
 }
@@ -157,7 +157,7 @@ mod tests {
 
     fn partition() -> (Partition, FetchSettings) {
         let range = Range { partition: TopicPartition::new("t", 0), start: 0, stop: None };
-        (Partition::new(&range), FetchSettings::of(&Properties::of(&Default::default()).unwrap()))
+        (Partition::new(&range, None), FetchSettings::of(&Properties::of(&Default::default()).unwrap()))
     }
 
     #[test]

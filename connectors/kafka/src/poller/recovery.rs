@@ -12,18 +12,21 @@ use krafka::{
 use thalweg_connector_core::error::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Completed, Poller, partition::TopicId};
+use super::{Completed, Poller, SplitLog};
 use crate::{
     client::{RETRY_DELAY, failed, is_missing},
-    offsets, topics,
+    offsets,
+    topics::{self, TopicId},
 };
 
 /// How long to retry an error that is not known to pass. A broker that is starting may refuse a valid login.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How much of one wait for the reader counts as part of an outage.
+const COUNTED_BACKPRESSURE: Duration = Duration::from_secs(1);
 
-/// Decides when to stop retrying.
+/// Decides when to stop retrying one partition.
 pub struct Retries {
-    /// When records last came, or all partitions last answered.
+    /// When a broker last answered for it without an error.
     healthy_at: Instant,
     /// The first error since then that is not retriable.
     refused_at: Option<Instant>,
@@ -32,6 +35,14 @@ pub struct Retries {
 impl Retries {
     pub fn new(healthy_at: Instant) -> Self {
         Self { healthy_at, refused_at: None }
+    }
+
+    /// Nothing is retried while the poller waits for the reader. A part of the wait counts, so that a job that is
+    /// always backpressured fails too.
+    pub fn discount_backpressure(&mut self, blocked: Duration) {
+        let discount = blocked.saturating_sub(COUNTED_BACKPRESSURE);
+        self.healthy_at += discount;
+        self.refused_at = self.refused_at.map(|time| time + discount);
     }
 
     fn end_with(&mut self, error: &KrafkaError, api_timeout: Duration, now: Instant) -> bool {
@@ -108,14 +119,21 @@ impl Poller {
              `properties.auto.offset.reset` asks",
             self.partitions[number].next
         );
-        self.logs.push((number, self.partitions[number].seek(offset)));
+        let log = self.partitions[number].seek(offset);
+        self.logs.push(SplitLog { split: number, topic_id: self.partitions[number].topic_id, log });
     }
 
-    /// Looks for the partitions' leaders again. Fails if no partition has had records for the API timeout.
+    /// Looks for the partitions' leaders again. Fails if one of them has been unreadable for the API timeout.
     pub(super) async fn retry_or_fail(&mut self, numbers: Vec<usize>, error: KrafkaError) -> Result<()> {
         if numbers.iter().any(|number| !self.partitions[*number].is_failing) {
             tracing::warn!(%error, "retrying a read from Kafka");
-        } else if self.retries.end_with(&error, self.client.properties.api_timeout(), Instant::now()) {
+        }
+        let limit = self.client.properties.api_timeout();
+        let is_exhausted = numbers.iter().any(|number| {
+            let partition = &mut self.partitions[*number];
+            partition.is_failing && partition.retries.end_with(&error, limit, Instant::now())
+        });
+        if is_exhausted {
             if is_missing(&error) {
                 topics::partitions(&self.client, &self.options.topics).await?;
             }
@@ -161,6 +179,18 @@ impl Poller {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn backpressure_only_delays_the_end_of_retries() {
+        let start = Instant::now();
+        let mut retries = Retries::new(start);
+        let minute = Duration::from_secs(60);
+        let error = KrafkaError::broker(ErrorCode::LeaderNotAvailable, "");
+        for waits in 1..=60 {
+            retries.discount_backpressure(minute);
+            assert_eq!(retries.end_with(&error, minute, start + minute * waits), waits == 60);
+        }
+    }
 
     #[test]
     fn a_refused_login_after_an_outage_is_retried() {

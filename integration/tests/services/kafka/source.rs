@@ -320,6 +320,46 @@ async fn a_partition_whose_records_wait_is_not_idle() {
 }
 
 #[tokio::test]
+async fn a_restore_notices_a_recreated_topic() {
+    let topics = numbers("replaced", 1, 5).await;
+    let mut reader = table("replaced", &[]).reader(ONLY_SUBTASK, None).await.unwrap();
+    take(reader.as_mut(), 5).await.unwrap();
+    let positions = reader.positions().unwrap();
+    drop(reader);
+    topics.delete("replaced").await.unwrap();
+    numbers("replaced", 1, 9).await;
+    let error = table("replaced", &[]).reader(ONLY_SUBTASK, Some(&positions)).await.err().unwrap();
+    assert!(error.to_string().contains("was recreated after the checkpoint"), "{error}");
+    for (option, first) in
+        [(("properties.auto.offset.reset", "earliest"), "0"), (("on-data-loss", "warn"), "5")]
+    {
+        let mut reader = table("replaced", &[option]).reader(ONLY_SUBTASK, Some(&positions)).await.unwrap();
+        assert_eq!(take(reader.as_mut(), 1).await.unwrap()[0], first);
+        table("replaced", &[]).reader(ONLY_SUBTASK, Some(&reader.positions().unwrap())).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn one_unreadable_partition_fails_a_reader_whose_others_have_records() {
+    let topics = numbers("staying", 1, 1).await;
+    numbers("leaving", 1, 1).await;
+    let table = table("staying;leaving", &[("properties.default.api.timeout.ms", "2000")]);
+    let mut reader = table.reader(ONLY_SUBTASK, None).await.unwrap();
+    take(reader.as_mut(), 2).await.unwrap();
+    topics.delete("leaving").await.unwrap();
+    let reading = async {
+        loop {
+            write_numbers(&topics, "staying", 1, 0..1).await;
+            if let Err(error) = take(reader.as_mut(), 1).await {
+                return error;
+            }
+        }
+    };
+    let error = tokio::time::timeout(Duration::from_secs(30), reading).await.unwrap();
+    assert!(format!("{error:?}").contains("`leaving`"), "{error:?}");
+}
+
+#[tokio::test]
 async fn a_recreated_topic_is_not_read_from_the_old_offset() {
     for reset in ["none", "earliest"] {
         let topic = format!("recreated-{reset}");
