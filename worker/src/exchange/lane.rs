@@ -10,6 +10,9 @@ use arrow::{
 
 use super::gathered::ColumnGatherer;
 
+/// Nested columns cost much more to copy, so a batch with them is large from this many rows.
+const LARGE_NESTED_ROWS_MIN: usize = 256;
+
 /// The rows that wait for one consumer, in their order.
 pub struct Lane {
     schema: SchemaRef,
@@ -42,7 +45,10 @@ impl Lane {
         let rows = match rows {
             Some(rows) => rows,
             // A batch that is already large is not worth a copy.
-            None if batch.num_rows() > self.capacity / 4 => {
+            None if batch.num_rows() > self.capacity / 4
+                || batch.num_rows() >= LARGE_NESTED_ROWS_MIN
+                    && self.schema.fields().iter().any(|field| field.data_type().is_nested()) =>
+            {
                 return Ok(self.flush()?.into_iter().chain([batch.clone()]).collect());
             }
             None => UInt32Array::from_iter_values(0..batch.num_rows() as u32),
@@ -86,7 +92,7 @@ impl Lane {
 #[cfg(test)]
 mod tests {
     use arrow::{
-        array::{ArrayRef, AsArray as _, Int64Array},
+        array::{ArrayRef, AsArray as _, Int64Array, StructArray},
         datatypes::Int64Type,
     };
 
@@ -114,6 +120,17 @@ mod tests {
         assert!(push(batch(13..14), None).is_empty());
         assert_eq!(push(batch(14..99), Some((0..9).collect())), [vec![13], (14..23).collect()]);
         assert!(lane.flush().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_medium_batch_is_not_copied_if_it_is_nested() {
+        let flat = batch(0..300);
+        let nested =
+            RecordBatch::try_from_iter([("r", Arc::new(StructArray::from(flat.clone())) as ArrayRef)])
+                .unwrap();
+        let ready =
+            [flat, nested].map(|rows| Lane::new(rows.schema(), 8192).push(&rows, None).unwrap().len());
+        assert_eq!(ready, [0, 1]);
     }
 
     #[test]
