@@ -21,7 +21,12 @@ use chrono::{DateTime, Utc};
 use thalweg_connector_core::options::TableOptions;
 use thalweg_plan::functions::{conversion::parse_decimal, zone::Zone};
 
-use crate::{bytes_text::BytesEncoding, options::session_zone, usual::Text, views::Views};
+use crate::{
+    bytes_text::BytesEncoding,
+    options::session_zone,
+    usual::{LastMinute, Text},
+    views::Views,
+};
 
 /// The settings that decide what a value's text means.
 #[derive(Debug, Clone, Copy)]
@@ -177,7 +182,8 @@ fn timestamps<T: ArrowTimestampType, const PLACES: usize>(
     let zone = if matches!(data_type, DataType::Timestamp(_, Some(_))) { spelling.zone } else { Zone::UTC };
     let is_utc = zone == Zone::UTC;
     let parse = move |text: &str| T::from_datetime(instant(text, zone)?);
-    temporal::<T>(data_type, spelling, move |text| text.timestamp(PLACES, is_utc), parse)
+    let last = LastMinute::default();
+    temporal::<T>(data_type, spelling, move |text| text.timestamp(PLACES, is_utc, &last), parse)
 }
 
 /// Parses a timestamp in SQL or ISO 8601 form. `zone` applies if the text has no offset.
@@ -406,11 +412,16 @@ mod tests {
     }
 
     fn times_agree(text: &str) -> [bool; 3] {
+        let last = LastMinute::default();
         let instant = string_to_datetime(&Utc, text).ok();
         [
             agrees(text, |text| text.date(), Date32Type::parse(text)),
-            agrees(text, |text| text.timestamp(3, true), instant.map(|at| at.timestamp_millis())),
-            agrees(text, |text| text.timestamp(9, true), instant.and_then(|at| at.timestamp_nanos_opt())),
+            agrees(text, |text| text.timestamp(3, true, &last), instant.map(|at| at.timestamp_millis())),
+            agrees(
+                text,
+                |text| text.timestamp(9, true, &last),
+                instant.and_then(|at| at.timestamp_nanos_opt()),
+            ),
         ]
     }
 
@@ -421,7 +432,10 @@ mod tests {
         assert_eq!(numbers_agree("-1234567.25", 9, 2), [false, false, true, true]);
         assert_eq!(times_agree("0000-01-01"), [true, false, false]);
         assert_eq!(times_agree("1969-12-31T23:59:59.9995Z"), [false, true, true]);
-        assert_eq!(Text::within("2024-01-02 03:04:05", 0, 19).timestamp(3, false), None);
+        assert_eq!(
+            Text::within("2024-01-02 03:04:05", 0, 19).timestamp(3, false, &LastMinute::default()),
+            None
+        );
     }
 
     proptest! {

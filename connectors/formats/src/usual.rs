@@ -2,6 +2,8 @@
 //!
 //! `None` does not mean that a value is bad: the general parsers in `scalar` decide that.
 
+use std::cell::Cell;
+
 use thalweg_plan::lanes::{Lanes, first};
 
 /// One in each byte.
@@ -16,6 +18,15 @@ const POWERS_OF_TEN: [u64; DIGITS_MAX + 1] = {
     }
     powers
 };
+
+/// The last timestamp's text up to its minute, and that minute as seconds since 1970. Events mostly share it.
+pub struct LastMinute(Cell<([u8; 16], i64)>);
+
+impl Default for LastMinute {
+    fn default() -> Self {
+        Self(Cell::new((*b"1970-01-01 00:00", 0)))
+    }
+}
 
 /// The text of a value. The bytes behind it may be loaded with it, which saves a loop over its own.
 #[derive(Clone, Copy)]
@@ -85,18 +96,16 @@ impl<'a> Text<'a> {
     /// Parses `2024-01-02 03:04:05.6`, also with `T` and `Z`, into units of `places` decimal places of a second.
     /// Without `Z`, the text must be known to be in UTC.
     #[inline(always)]
-    pub fn timestamp(self, places: usize, is_utc: bool) -> Option<i64> {
+    pub fn timestamp(self, places: usize, is_utc: bool, last: &LastMinute) -> Option<i64> {
         let text = self.exact().strip_suffix(b"Z").or(is_utc.then_some(self.exact()))?;
-        let (&[.., b' ' | b'T', _, _, b':', _, _, b':', _, _], fraction) = text.split_first_chunk::<19>()?
+        let (minute, &[b':', tens @ b'0'..=b'5', ones @ b'0'..=b'9', ref fraction @ ..]) =
+            text.split_first_chunk()?
         else {
             return None;
         };
-        let clock = self.after(11).word();
-        let clock = clock & 0xffff | clock >> 8 & 0xffff_0000 | clock >> 16 & 0xffff_0000_0000;
-        let [_, _, hour @ ..24, _, minute @ ..60, _, second @ ..60, _] = pairs(clock, 6)?.to_le_bytes()
-        else {
-            return None;
-        };
+        if last.0.get().0 != *minute {
+            last.0.set((*minute, self.leading_minute()? * 60));
+        }
         let nanos = match fraction {
             [] => 0,
             [b'.', digits @ ..] if digits.len() <= 9 => {
@@ -104,10 +113,17 @@ impl<'a> Text<'a> {
             }
             _ => return None,
         };
-        let hours = i64::from(self.leading_date()?) * 24 + i64::from(hour);
-        let seconds = (hours * 60 + i64::from(minute)) * 60 + i64::from(second);
+        let seconds = last.0.get().1 + i64::from((tens - b'0') * 10 + (ones - b'0'));
         let units = nanos / POWERS_OF_TEN[9 - places];
         seconds.checked_mul(POWERS_OF_TEN[places] as i64)?.checked_add(units as i64)
+    }
+
+    #[inline(always)]
+    fn leading_minute(self) -> Option<i64> {
+        let &[.., b' ' | b'T', h0, h1, b':', m0, m1] = self.bytes.first_chunk::<16>()? else { return None };
+        let clock = pairs(u32::from_le_bytes([h0, h1, m0, m1]).into(), 4)?;
+        let [.., hour @ ..24, _, minute @ ..60, _] = clock.to_le_bytes() else { return None };
+        Some((i64::from(self.leading_date()?) * 24 + i64::from(hour)) * 60 + i64::from(minute))
     }
 
     /// Leaves 29 February to the general parser.

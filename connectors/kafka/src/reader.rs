@@ -122,7 +122,7 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
         Some(positions) => restored(&client, &options, own, positions, request.subtask).await?,
     };
     let ranges = offsets::check_start_offsets(&client, ranges, &request.scan.table).await?;
-    let rows = RowDecoder::new(table, &options, request.scan.projection.as_deref(), &request.schema)?;
+    let rows = RowDecoder::new(request.scan, &options, &request.schema)?;
     let subtask = Some(request.subtask);
     Ok(Box::new(KafkaReader::open(client, table, options, rows, ranges, subtask, request.batch_rows).await?))
 }

@@ -10,15 +10,14 @@ use arrow::{
 use krafka::consumer::ConsumerRecord;
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_formats::record::{self, DecodeRecords, Salvaged, salvage};
-use thalweg_graph::table::TableDescriptor;
-use thalweg_plan::stream::changelog::with_weight;
+use thalweg_plan::{exec::ConnectorScan, stream::changelog::with_weight};
 
 use crate::{
     columns::{ColumnSource, RecordSchemas},
     confluent::Registry,
     format::SideFormat,
     log::{Record, Records},
-    options::KafkaOptions,
+    options::{KafkaOptions, Malformed},
 };
 
 /// A record whose key or value failed to decode.
@@ -107,12 +106,8 @@ impl SchemaLoader {
 
 impl RowDecoder {
     /// Creates a decoder that emits batches of `schema`, plus a weight column if the table is a changelog.
-    pub fn new(
-        table: &TableDescriptor,
-        options: &KafkaOptions,
-        projection: Option<&[usize]>,
-        schema: &SchemaRef,
-    ) -> Result<Self> {
+    pub fn new(scan: &ConnectorScan, options: &KafkaOptions, schema: &SchemaRef) -> Result<Self> {
+        let ConnectorScan { table, projection, read_fields, .. } = scan;
         let schemas = RecordSchemas::of(table, options)?;
         let readable = schemas.readable(table)?;
         let source = |position: &usize| {
@@ -160,7 +155,15 @@ impl RowDecoder {
             }
             _ => None,
         };
-        let value = FieldDecoder::new(&options.value, &schemas.value, value_fields, timeout)?;
+        let mut value = FieldDecoder::new(&options.value, &schemas.value, value_fields, timeout)?;
+        // A changelog's rows are compared whole.
+        for (source, read) in sources.iter().zip(read_fields).filter(|_| kind == Kind::Rows) {
+            if let (ColumnSource::Value(field), Some(read)) = (source, read)
+                && let Ok(column) = value.wanted.binary_search(field)
+            {
+                value.decoder.skip_unread_fields(column, read, options.malformed != Malformed::Fail);
+            }
+        }
         let schema = match kind {
             Kind::Rows => Arc::clone(schema),
             Kind::Changes | Kind::Upserts => with_weight(schema),

@@ -172,7 +172,7 @@ pub fn open(
     let columns = Arc::clone(&schema);
     let opened = async move {
         let client = Client::connect(&options).await?;
-        let rows = RowDecoder::new(&scan.table, &options, scan.projection.as_deref(), &columns)?;
+        let rows = RowDecoder::new(&scan, &options, &columns)?;
         let reader = KafkaReader::open(client, &scan.table, options, rows, ranges, None, batch_rows).await?;
         let rows = stream::try_unfold(reader, |mut reader| async move {
             loop {

@@ -20,6 +20,21 @@ pub fn first<const N: usize>(bytes: &[u8]) -> [u8; N] {
     }
 }
 
+/// Starts to load the cache line of a byte, which may lie beyond the end.
+#[inline(always)]
+#[cfg_attr(
+    not(target_arch = "x86_64"),
+    expect(unused_variables, reason = "only x86-64 has a stable intrinsic")
+)]
+pub fn prefetch(bytes: &[u8], at: usize) {
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: all such processors have the instruction, and it accepts any address.
+    unsafe {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        _mm_prefetch::<_MM_HINT_T0>(bytes.as_ptr().wrapping_add(at).cast());
+    }
+}
+
 /// 16 bytes. A comparison gives a bit for each, the lowest for the first.
 #[derive(Debug, Clone, Copy)]
 pub struct Lanes([u8; 16]);
@@ -50,6 +65,27 @@ impl Lanes {
     pub fn between(self, low: u8, high: u8) -> u16 {
         native::between(self.0, low, high)
     }
+}
+
+/// Marks those of 32 bytes that equal their counterparts in one of `others`.
+#[inline(always)]
+pub fn equal_any<const N: usize>(bytes: &[u8; 32], others: [&[u8; 32]; N]) -> u32 {
+    #[cfg(all(target_arch = "x86_64", target_feature = "avx2"))]
+    // SAFETY: the target has AVX2, and each load reads the 32 bytes of an array.
+    unsafe {
+        use std::arch::x86_64::{
+            _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_or_si256,
+            _mm256_setzero_si256,
+        };
+        let load = |bytes: &[u8; 32]| _mm256_loadu_si256(bytes.as_ptr().cast());
+        let add = |marks, other| _mm256_or_si256(marks, _mm256_cmpeq_epi8(load(bytes), load(other)));
+        _mm256_movemask_epi8(others.into_iter().fold(_mm256_setzero_si256(), add)) as u32
+    }
+    #[cfg(not(all(target_arch = "x86_64", target_feature = "avx2")))]
+    others.into_iter().fold(0, |marks, other| {
+        let half = |at: usize| u32::from(Lanes::of(&bytes[at..]).equal_each(Lanes::of(&other[at..]))) << at;
+        marks | half(0) | half(Lanes::BYTES)
+    })
 }
 
 /// 64 bytes, for masks that fill a register.

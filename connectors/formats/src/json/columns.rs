@@ -5,12 +5,8 @@
 use std::{collections::HashMap, mem::replace, sync::Arc};
 
 use arrow::{
-    array::{
-        ArrayRef, ListArray, MapArray, NullBufferBuilder, OffsetBufferBuilder, StructArray, UInt32Array,
-        new_null_array,
-    },
+    array::{ArrayRef, BooleanBufferBuilder, ListArray, MapArray, OffsetBufferBuilder, StructArray},
     buffer::NullBuffer,
-    compute::take,
     datatypes::{DataType, FieldRef, Fields},
     error::ArrowError,
 };
@@ -18,7 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     keys::{Keys, Named},
-    objects::{Found, Objects},
+    null_padding::with_null_rows,
+    objects::Slot,
     tape::Tape,
     value::{Kind, Token, Value},
 };
@@ -61,19 +58,20 @@ impl Row {
         }
     }
 
-    /// Appends objects column by column. `cells` is room to work in.
+    /// Appends objects column by column. `objects` has the first slot of each, and `cells` is room to work in.
     pub fn extend(
         &mut self,
         tape: &Tape<'_>,
-        objects: &Objects,
+        slots: &[Slot],
+        objects: &[usize],
         cells: &mut Vec<Cell>,
         rules: &mut Rules,
     ) -> Result<(), Fault> {
-        let mut count = objects.count;
+        let mut count = objects.len();
         let mut outcome = Ok(());
         for (index, column) in self.columns.iter_mut().enumerate() {
             if count > 0
-                && let Err(fault) = column.extend(tape, objects, index, count, cells, rules)
+                && let Err(fault) = column.extend(tape, &slots[index..], &objects[..count], cells, rules)
             {
                 // The fault of the first object is reported, so the other columns stop before this one.
                 count = fault.0;
@@ -111,7 +109,7 @@ struct Column {
     path: String,
     values: Values,
     /// Used by nested types. A scalar builder has its own.
-    nulls: NullBufferBuilder,
+    nulls: BooleanBufferBuilder,
 }
 
 enum Values {
@@ -135,26 +133,45 @@ impl Column {
             }
             other => Values::Scalar(scalar::builder(other, spelling)),
         };
-        Self { field: Arc::clone(field), path: path.to_owned(), values, nulls: NullBufferBuilder::new(0) }
+        Self { field: Arc::clone(field), path: path.to_owned(), values, nulls: BooleanBufferBuilder::new(0) }
     }
 
-    /// Appends what the first `count` objects have for the column `index`.
+    /// Appends the slots whose indices are `rows`.
     fn extend(
         &mut self,
         tape: &Tape<'_>,
-        objects: &Objects,
-        index: usize,
-        count: usize,
+        slots: &[Slot],
+        rows: &[usize],
         cells: &mut Vec<Cell>,
         rules: &mut Rules,
     ) -> Result<(), Fault> {
-        let width = objects.nested.len();
-        let all = &objects.found[..];
-        let found = move |row: usize| &all[row * width + index];
         let mut nested = Ok(());
-        match (&mut self.values, &objects.nested[index]) {
-            (Values::Row(_, row), Some(objects)) => nested = row.extend(tape, objects, cells, rules),
-            (Values::Scalar(_), _) => self.find_cells(tape, (0..count).map(found), cells, rules),
+        match &mut self.values {
+            Values::Row(_, fields) => {
+                let mut objects = Vec::with_capacity(rows.len());
+                let mut valid = vec![0; rows.len().div_ceil(8)];
+                let mut null_count = 0;
+                for (rows, valid) in rows.chunks(8).zip(&mut valid) {
+                    for (bit, row) in rows.iter().enumerate() {
+                        match slots[*row] {
+                            Slot::Row(distance) => {
+                                objects.push(row + distance);
+                                *valid |= 1_u8 << bit;
+                            }
+                            Slot::Scalar { kind: Kind::Null, .. } => null_count += 1,
+                            Slot::Missing if !rules.fail_on_missing_field => null_count += 1,
+                            _ => {}
+                        }
+                    }
+                }
+                nested = fields.extend(tape, slots, &objects, cells, rules);
+                let good_rows = objects.len() + if self.field.is_nullable() { null_count } else { 0 };
+                if nested.is_ok() && good_rows == rows.len() {
+                    self.nulls.append_packed_range(0..rows.len(), &valid);
+                    return Ok(());
+                }
+            }
+            Values::Scalar(_) => self.find_cells(tape, rows.iter().map(|row| &slots[*row]), cells, rules),
             _ => {}
         }
         let mut nested_row = 0;
@@ -163,20 +180,20 @@ impl Column {
             if let Values::Scalar(values) = &mut self.values {
                 row += values.extend(tape.whole(), &cells[row..]);
             }
-            if row == count {
+            if row == rows.len() {
                 return Ok(());
             }
-            let pushed = match (*found(row), &nested) {
-                (Found::Missing, _) => self.push_field(None, rules),
-                (Found::Scalar { kind: Kind::Null, .. }, _) => self.push_null(),
-                (Found::Scalar { kind, start, end }, _) => {
+            let pushed = match (slots[rows[row]], &nested) {
+                (Slot::Missing, _) => self.push_field(None, rules),
+                (Slot::Scalar { kind: Kind::Null, .. }, _) => self.push_null(),
+                (Slot::Scalar { kind, start, end }, _) => {
                     self.push(Value(&[Token { kind, size: 1, text: &tape.whole()[start..end] }]), rules)
                 }
-                (Found::Tokens(place), _) => self.push(Value(&tape.tokens[place..]), rules),
-                (Found::Row, Err((malformed, reason))) if *malformed == nested_row => Err(reason.clone()),
-                (Found::Row, _) => {
+                (Slot::Tokens(place), _) => self.push(Value(&tape.tokens[place..]), rules),
+                (Slot::Row(_), Err((malformed, reason))) if *malformed == nested_row => Err(reason.clone()),
+                (Slot::Row(_), _) => {
                     nested_row += 1;
-                    self.nulls.append_non_null();
+                    self.nulls.append(true);
                     Ok(())
                 }
             };
@@ -189,33 +206,24 @@ impl Column {
     fn find_cells<'a>(
         &self,
         tape: &Tape<'_>,
-        values: impl Iterator<Item = &'a Found>,
+        values: impl Iterator<Item = &'a Slot>,
         cells: &mut Vec<Cell>,
         rules: &Rules,
     ) {
-        let whole = tape.whole();
         let null = if self.field.is_nullable() { Cell::Null } else { Cell::Other };
         let missing = if rules.fail_on_missing_field { Cell::Other } else { null };
         let needs_quotes = self.field.data_type().is_temporal() && !rules.spelling.numeric_times;
-        let cell = move |kind, start, end| match kind {
-            Kind::Null => null,
-            _ if needs_quotes && kind != Kind::String => Cell::Other,
-            _ => Cell::Text { start, end },
-        };
         cells.clear();
-        cells.extend(values.map(move |found| match *found {
-            Found::Scalar { kind, start, end } => cell(kind, start, end),
-            Found::Tokens(place) => match tape.tokens[place] {
-                Token { kind: Kind::Escaped | Kind::Array | Kind::Object, .. } => Cell::Other,
-                Token { kind, text, .. } => {
-                    let start = text.as_ptr().addr() - whole.as_ptr().addr();
-                    cell(kind, start, start + text.len())
-                }
-            },
-            Found::Missing | Found::Row => missing,
+        cells.extend(values.map(move |slot| match *slot {
+            Slot::Scalar { kind: Kind::Null, .. } => null,
+            Slot::Scalar { kind, start, end } if kind == Kind::String || !needs_quotes => {
+                Cell::Text { start, end }
+            }
+            Slot::Missing => missing,
+            _ => Cell::Other,
         }));
         if rules.bad_values.are_inferred {
-            inferred::mark_losses(self.field.data_type(), whole, cells);
+            inferred::mark_losses(self.field.data_type(), tape.whole(), cells);
         }
     }
 
@@ -242,7 +250,7 @@ impl Column {
             (Values::Map(offsets, entries), Kind::Object) => offsets.push_length(entries.push(value, rules)?),
             _ => return self.push_bad(value, rules),
         }
-        self.nulls.append_non_null();
+        self.nulls.append(true);
         Ok(())
     }
 
@@ -255,10 +263,10 @@ impl Column {
     fn push_null(&mut self) -> Result<(), String> {
         match &mut self.values {
             Values::Scalar(values) => values.push_null(),
-            Values::Row(..) => self.nulls.append_null(),
+            Values::Row(..) => self.nulls.append(false),
             Values::Array(offsets, _) | Values::Map(offsets, _) => {
                 offsets.push_length(0);
-                self.nulls.append_null();
+                self.nulls.append(false);
             }
         }
         if self.field.is_nullable() { Ok(()) } else { Err(no_value(&self.path)) }
@@ -266,7 +274,8 @@ impl Column {
 
     fn finish(&mut self, spelling: Spelling) -> Result<ArrayRef, ArrowError> {
         let rows = self.nulls.len();
-        let nulls = self.nulls.finish();
+        let nulls =
+            (rows > 0).then(|| NullBuffer::new(self.nulls.finish())).filter(|nulls| nulls.null_count() > 0);
         let finish = |offsets| replace(offsets, OffsetBufferBuilder::new(0)).finish();
         Ok(match &mut self.values {
             Values::Scalar(values) => {
@@ -290,19 +299,6 @@ impl Column {
             }
         })
     }
-}
-
-/// Inserts a NULL into each field for each NULL row.
-fn with_null_rows(fields: Vec<ArrayRef>, nulls: Option<&NullBuffer>) -> Result<Vec<ArrayRef>, ArrowError> {
-    let Some(nulls) = nulls else { return Ok(fields) };
-    if nulls.null_count() == nulls.len() {
-        return Ok(fields.iter().map(|field| new_null_array(field.data_type(), nulls.len())).collect());
-    }
-    // For a NULL index beyond the end, Arrow writes zeros instead of another row's value.
-    let mut indices = vec![nulls.len() as u32; nulls.len()];
-    nulls.valid_indices().zip(0..).for_each(|(row, index)| indices[row] = index);
-    let indices = UInt32Array::new(indices.into(), Some(nulls.clone()));
-    fields.iter().map(|field| take(field, &indices, None)).collect()
 }
 
 fn push_scalar(

@@ -3,18 +3,22 @@
 use std::{ops::Range, sync::Arc};
 
 use arrow::{
-    array::{RecordBatch, RecordBatchOptions},
-    datatypes::{Fields, Schema, SchemaRef},
+    array::{AsArray as _, RecordBatch, RecordBatchOptions},
+    datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef},
 };
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
 
+use thalweg_plan::lanes::prefetch;
+
 use super::{
     columns::{Row, Rules},
     framing,
-    objects::Objects,
+    layouts::Layouts,
+    null_padding::NullColumns,
+    objects::{ObjectReader, Slot},
     tape::Tape,
 };
 use crate::{
@@ -32,8 +36,10 @@ const WINDOW_BYTES: usize = 16 << 10;
 const PENDING_MAX: usize = 2048;
 /// Wide rows still share the calls for each column.
 const WINDOW_ROWS_MIN: usize = 16;
+/// This many cache lines of each record are loaded ahead.
+const PREFETCH_LINES: usize = 6;
 /// Follows the last record of a window, for the vector loads that reach beyond it.
-const PADDING: [u8; 40] = [b'\n'; _];
+const PADDING: [u8; 72] = [b'\n'; _];
 
 /// The `json.*` options that apply to reading.
 #[derive(Debug, Clone, Copy)]
@@ -62,23 +68,44 @@ pub struct JsonDecoder {
     /// All columns that the table expects in an object.
     declared: Fields,
     schema: SchemaRef,
+    /// The columns of `schema`, without the nested fields that are skipped.
+    read: Fields,
+    null_columns: NullColumns,
     /// Kept from batch to batch, unless one fails.
     pub(super) builder: Option<BatchBuilder>,
 }
 
 /// The rows of the batch that is being decoded.
 pub(super) struct BatchBuilder {
-    pub objects: Objects,
+    pub reader: ObjectReader,
+    pub layouts: Layouts,
+    pub slots: Vec<Slot>,
+    /// The first slot of each object that the columns do not have yet.
+    objects: Vec<usize>,
     columns: Row,
     rows: usize,
     cells: Vec<Cell>,
 }
 
 impl BatchBuilder {
+    #[inline]
+    fn read(&mut self, tape: &mut Tape<'_>, bad_values: &mut BadValues) -> Result<(), String> {
+        let first = self.slots.len();
+        let start = tape.position;
+        if !self.layouts.read(tape, &mut self.slots) {
+            self.reader.read(tape, &mut self.slots, bad_values)?;
+            self.layouts.learn(tape.whole().as_bytes(), start..tape.position, &self.slots[first..]);
+        }
+        self.objects.push(first);
+        self.rows += 1;
+        Ok(())
+    }
+
     /// Appends the pending objects to the columns, and empties the tape.
     fn flush(&mut self, tape: &mut Tape<'_>, rules: &mut Rules) -> Result<(), String> {
-        let outcome = self.columns.extend(tape, &self.objects, &mut self.cells, rules);
+        let outcome = self.columns.extend(tape, &self.slots, &self.objects, &mut self.cells, rules);
         self.objects.clear();
+        self.slots.clear();
         tape.tokens.clear();
         outcome.map_err(|(_, reason)| reason)
     }
@@ -107,9 +134,28 @@ impl JsonDecoder {
             skips_malformed: ignore_parse_errors,
             framing: Framing::Objects,
             declared: schema.fields().clone(),
+            read: schema.fields().clone(),
+            null_columns: NullColumns::default(),
             schema,
             builder: None,
         }
+    }
+
+    /// See [`crate::record::DecodeRecords::skip_unread_fields`].
+    pub(crate) fn skip_unread_fields(&mut self, column: usize, read: &[String], drops_malformed: bool) {
+        let row = self.schema.field(column);
+        let DataType::Struct(fields) = row.data_type() else { return };
+        let is_needed = |field: &&FieldRef| {
+            read.contains(field.name())
+                || !field.is_nullable()
+                || self.rules.fail_on_missing_field
+                || drops_malformed && !(self.rules.bad_values.are_null && has_null_for_bad_values(field))
+        };
+        let narrow = DataType::Struct(fields.iter().filter(is_needed).cloned().collect());
+        let mut columns = self.read.to_vec();
+        columns[column] = Arc::new(row.clone().with_data_type(narrow));
+        self.read = columns.into();
+        self.builder = None;
     }
 
     /// Decodes several texts into one batch. `check` is told each text and its number of objects.
@@ -130,7 +176,14 @@ impl JsonDecoder {
             window.push(b'\n');
             if window.len() >= WINDOW_BYTES && ranges.len() >= WINDOW_ROWS_MIN || index + 1 == texts.len() {
                 window.extend_from_slice(&PADDING);
-                self.append(&mut builder, utf8(&window)?, &ranges, &mut check)?;
+                // The next window's records load while this one's are parsed.
+                let mut upcoming = texts[index + 1..].iter();
+                self.append(&mut builder, utf8(&window)?, &ranges, |text, objects| {
+                    if let Some(next) = upcoming.next() {
+                        (0..PREFETCH_LINES).for_each(|line| prefetch(next, 64 * line));
+                    }
+                    check(text, objects)
+                })?;
                 window.clear();
                 ranges.clear();
             }
@@ -140,8 +193,11 @@ impl JsonDecoder {
 
     fn start(&mut self) -> BatchBuilder {
         self.builder.take().unwrap_or_else(|| BatchBuilder {
-            objects: Objects::new(self.schema.fields(), &self.declared, 1),
-            columns: Row::new(self.schema.fields(), "", self.rules.spelling),
+            reader: ObjectReader::new(&self.read, &self.declared, 1),
+            layouts: Layouts::default(),
+            slots: Vec::new(),
+            objects: Vec::new(),
+            columns: Row::new(&self.read, "", self.rules.spelling),
             rows: 0,
             cells: Vec::new(),
         })
@@ -159,14 +215,12 @@ impl JsonDecoder {
         let parsed = texts.iter().try_for_each(|text| {
             let before = builder.rows;
             tape.read_objects(text.clone(), self.framing, |tape| {
-                let is_full =
-                    tape.position - flushed >= WINDOW_BYTES || builder.objects.found.len() >= PENDING_MAX;
-                if is_full && builder.objects.count >= WINDOW_ROWS_MIN || tape.tokens.len() >= PENDING_MAX {
+                let is_full = tape.position - flushed >= WINDOW_BYTES || builder.slots.len() >= PENDING_MAX;
+                if is_full && builder.objects.len() >= WINDOW_ROWS_MIN || tape.tokens.len() >= PENDING_MAX {
                     flushed = tape.position;
                     builder.flush(tape, &mut self.rules)?;
                 }
-                builder.rows += 1;
-                builder.objects.read(tape, &mut self.rules.bad_values)
+                builder.read(tape, &mut self.rules.bad_values)
             })?;
             check(&whole.as_bytes()[text.clone()], builder.rows - before)
         });
@@ -176,11 +230,32 @@ impl JsonDecoder {
 
     fn finish(&mut self, mut builder: BatchBuilder) -> Result<RecordBatch, String> {
         let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut builder.rows)));
-        let columns = builder.columns.finish(self.rules.spelling).map_err(|error| error.to_string())?;
+        let mut columns = builder.columns.finish(self.rules.spelling).map_err(|error| error.to_string())?;
+        for (column, field) in columns.iter_mut().zip(self.schema.fields()) {
+            if let DataType::Struct(declared) = field.data_type()
+                && column.as_struct().num_columns() < declared.len()
+            {
+                *column = self
+                    .null_columns
+                    .complete(column.as_struct(), declared)
+                    .map_err(|error| error.to_string())?;
+            }
+        }
         self.builder = Some(builder);
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
             .map_err(|error| error.to_string())
     }
+}
+
+/// Returns whether, with `ignore-parse-errors`, no value of the field can make its row malformed.
+fn has_null_for_bad_values(field: &FieldRef) -> bool {
+    field.is_nullable()
+        && match field.data_type() {
+            DataType::Struct(fields) => fields.iter().all(has_null_for_bad_values),
+            DataType::List(element) => has_null_for_bad_values(element),
+            DataType::Boolean | DataType::Date32 | DataType::Timestamp(..) => true,
+            other => other.is_numeric() || other.is_string(),
+        }
 }
 
 fn without_mark(text: &[u8]) -> &[u8] {
@@ -224,7 +299,7 @@ impl DecodeRecords for JsonDecoder {
 
 #[cfg(test)]
 mod tests {
-    use arrow::datatypes::{DataType, Field, TimeUnit};
+    use arrow::datatypes::{Field, TimeUnit};
 
     use super::*;
 

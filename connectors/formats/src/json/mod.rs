@@ -9,6 +9,8 @@ mod framing;
 mod keys;
 mod prefixes;
 mod objects;
+mod layouts;
+mod null_padding;
 mod columns;
 mod decode;
 mod infer;

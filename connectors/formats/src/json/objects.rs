@@ -1,5 +1,7 @@
 //! Finds the value of each column in the objects of a table or of a `ROW`, in one pass over the text.
 
+use std::ops::Range;
+
 use arrow::datatypes::{DataType, FieldRef, Fields};
 
 use super::{
@@ -17,7 +19,7 @@ const REPEATED_BYTES_MAX: usize = 1 << 18;
 
 /// What an object has for a column.
 #[derive(Clone, Copy)]
-pub enum Found {
+pub enum Slot {
     Missing,
     /// A part of the text, without quotes or escapes.
     Scalar {
@@ -27,32 +29,32 @@ pub enum Found {
     },
     /// The value at this place on the tape.
     Tokens(usize),
-    /// The next of the column's [nested](Objects::nested) objects.
-    Row,
+    /// An object, whose first slot is this far behind this one.
+    Row(usize),
 }
 
-/// Objects of one row type that have been read, and that the columns do not have yet.
-pub struct Objects {
-    pub count: usize,
-    /// For each object, an entry for each column.
-    pub found: Vec<Found>,
-    /// For each column, its objects if it is a `ROW`.
-    pub nested: Vec<Option<Objects>>,
+/// Reads the objects of one row type.
+pub struct ObjectReader {
+    /// For each column, its reader if it is a `ROW`.
+    pub nested: Vec<Option<ObjectReader>>,
     pub prefixes: Prefixes,
     /// `None` for objects that no column reads.
     keys: Option<Keys>,
-    unread: Option<Box<Objects>>,
+    unread: Option<Box<ObjectReader>>,
     /// The last unread array. The schema in each record of Kafka Connect is mostly one, and is always the same.
     unread_array: Vec<u8>,
     /// The number of objects around a value.
     level: usize,
 }
 
-impl Objects {
+impl ObjectReader {
     /// Looks for the `read` ones of the `declared` fields.
     pub fn new(read: &Fields, declared: &Fields, level: usize) -> Self {
         let nested = |field: &FieldRef| match field.data_type() {
-            DataType::Struct(fields) => Some(Self::new(fields, fields, level + 1)),
+            DataType::Struct(fields) => match declared.find(field.name())?.1.data_type() {
+                DataType::Struct(declared) => Some(Self::new(fields, declared, level + 1)),
+                _ => None,
+            },
             _ => None,
         };
         let keys = Some(Keys::new(read, declared));
@@ -61,8 +63,6 @@ impl Objects {
 
     fn without_columns(level: usize) -> Self {
         Self {
-            count: 0,
-            found: Vec::new(),
             nested: Vec::new(),
             prefixes: Prefixes::default(),
             keys: None,
@@ -72,40 +72,41 @@ impl Objects {
         }
     }
 
-    /// Consumes the object that the tape stands at. Of repeated keys, the last one counts.
-    pub fn read(&mut self, tape: &mut Tape<'_>, bad_values: &mut BadValues) -> Result<(), String> {
+    /// Consumes the object that the tape stands at, and appends a slot for each column, followed by those of
+    /// nested objects. Of repeated keys, the last one counts.
+    pub fn read(
+        &mut self,
+        tape: &mut Tape<'_>,
+        slots: &mut Vec<Slot>,
+        bad_values: &mut BadValues,
+    ) -> Result<(), String> {
         self.prefixes.trim();
-        let first = self.found.len();
-        self.found.extend(self.nested.iter().map(|_| Found::Missing));
+        let first = slots.len();
+        slots.extend(self.nested.iter().map(|_| Slot::Missing));
+        if self.nested.is_empty() && self.keys.is_some() {
+            // No two objects may start at the same slot.
+            slots.push(Slot::Missing);
+        }
         let mut last = NONE;
         loop {
-            if !self.read_expected(tape, first, &mut last) {
+            if !self.read_expected(tape, &mut slots[first..], &mut last) {
                 if last != NONE && tape.skip(b"}") {
                     break;
                 }
                 let Some(prefix) = self.read_prefix(tape, last, bad_values)? else { break };
                 last = prefix;
             }
-            self.read_value(tape, first, self.prefixes.all[last].named, bad_values)?;
+            self.read_value(tape, slots, first, self.prefixes.all[last].named, bad_values)?;
         }
-        self.count += 1;
         Ok(())
-    }
-
-    /// Forgets the objects, but not the order of their keys.
-    pub fn clear(&mut self) {
-        self.count = 0;
-        self.found.clear();
-        self.nested.iter_mut().flatten().for_each(Self::clear);
     }
 
     /// Consumes expected prefixes with plain scalars. Returns whether it has stopped before the value of `last`.
     #[inline(always)]
-    fn read_expected(&mut self, tape: &mut Tape<'_>, first: usize, last: &mut usize) -> bool {
+    fn read_expected(&mut self, tape: &mut Tape<'_>, slots: &mut [Slot], last: &mut usize) -> bool {
         let bytes = tape.whole().as_bytes();
         let limit = tape.end();
         let prefixes = &self.prefixes.all[..];
-        let found = &mut self.found[first..];
         let mut expected = prefixes.get(*last).map_or(self.prefixes.first, |last| last.next);
         let mut position = tape.position;
         while let Some(prefix) = prefixes.get(expected)
@@ -119,8 +120,8 @@ impl Objects {
                 return true;
             }
             if let Named::Exactly(column) | Named::InOtherCase(column) = prefix.named {
-                let Some(free @ Found::Missing) = found.get_mut(column) else { return true };
-                *free = Found::Scalar { kind, start: text.start, end: text.end };
+                let Some(free @ Slot::Missing) = slots.get_mut(column) else { return true };
+                *free = Slot::Scalar { kind, start: text.start, end: text.end };
             }
             position = end;
             expected = prefix.next;
@@ -151,34 +152,48 @@ impl Objects {
     fn read_value(
         &mut self,
         tape: &mut Tape<'_>,
+        slots: &mut Vec<Slot>,
         first: usize,
         named: Named,
         bad_values: &mut BadValues,
     ) -> Result<(), String> {
         let column = match named {
             Named::Exactly(column) => column,
-            Named::InOtherCase(column) if matches!(self.found[first + column], Found::Missing) => column,
-            _ => return self.skip_value(tape, bad_values),
+            Named::InOtherCase(column) if matches!(slots[first + column], Slot::Missing) => column,
+            _ => return self.skip_value(tape, slots, bad_values),
         };
-        let found = &mut self.found[first + column];
-        if let Some(nested) = &mut self.nested[column] {
-            if matches!(found, Found::Row) {
-                nested.pop();
-            }
-            if tape.is_at(b'{') {
-                *found = Found::Row;
-                return nested.read(tape, bad_values);
-            }
+        let slot = first + column;
+        if let Slot::Row(distance) = slots[slot] {
+            slots[slot] = Slot::Missing;
+            remove_nested(slots, first..first + self.nested.len(), slot + distance);
         }
-        *found = Found::Tokens(tape.tokens.len());
+        if let Some(nested) = &mut self.nested[column]
+            && tape.is_at(b'{')
+        {
+            slots[slot] = Slot::Row(slots.len() - slot);
+            return nested.read(tape, slots, bad_values);
+        }
+        if let Some((kind, text, end)) = plain_scalar(tape.whole().as_bytes(), tape.position)
+            && end <= tape.end()
+        {
+            slots[slot] = Slot::Scalar { kind, start: text.start, end: text.end };
+            tape.position = end;
+            return Ok(());
+        }
+        slots[slot] = Slot::Tokens(tape.tokens.len());
         tape.value(self.level)
     }
 
     /// Consumes a value that no column reads, and checks its syntax.
-    fn skip_value(&mut self, tape: &mut Tape<'_>, bad_values: &mut BadValues) -> Result<(), String> {
+    fn skip_value(
+        &mut self,
+        tape: &mut Tape<'_>,
+        slots: &mut Vec<Slot>,
+        bad_values: &mut BadValues,
+    ) -> Result<(), String> {
         if tape.is_at(b'{') && self.level < UNREAD_LEVELS_MAX {
             let unread = self.unread.get_or_insert_with(|| Box::new(Self::without_columns(self.level + 1)));
-            return unread.read(tape, bad_values);
+            return unread.read(tape, slots, bad_values);
         }
         let is_array = tape.is_at(b'[');
         if is_array && !self.unread_array.is_empty() && tape.skip(&self.unread_array) {
@@ -193,14 +208,19 @@ impl Objects {
         }
         Ok(())
     }
+}
 
-    /// Forgets the last object, whose key is repeated.
-    fn pop(&mut self) {
-        self.count -= 1;
-        for entry in self.found.drain(self.count * self.nested.len()..).zip(&mut self.nested) {
-            if let (Found::Row, Some(nested)) = entry {
-                nested.pop();
-            }
-        }
+/// Removes the object at `start`, whose key the `parent` repeats, so that repetitions take no memory.
+#[cold]
+fn remove_nested(slots: &mut Vec<Slot>, parent: Range<usize>, start: usize) {
+    let later = parent.filter_map(|slot| match slots[slot] {
+        Slot::Row(distance) if slot + distance > start => Some((slot + distance, slot)),
+        _ => None,
+    });
+    let later: Vec<_> = later.collect();
+    let end = later.iter().min().map_or(slots.len(), |(first, _)| *first);
+    slots.drain(start..end);
+    for (first, slot) in later {
+        slots[slot] = Slot::Row(first - (end - start) - slot);
     }
 }

@@ -4,7 +4,7 @@
 //! expected one, and only a key that differs is parsed and looked up.
 
 use datafusion::common::HashMap;
-use thalweg_plan::lanes::Lanes;
+use thalweg_plan::lanes::{equal_any, first};
 
 use super::keys::Named;
 
@@ -13,11 +13,30 @@ const BYTES_MAX: usize = 1 << 20;
 /// An index that no prefix has.
 pub const NONE: usize = usize::MAX;
 
+/// A short text that is compared in one step.
+pub struct Literal {
+    bytes: [u8; Self::BYTES_MAX],
+    /// A bit for each byte behind its end.
+    padding: u32,
+}
+
+impl Literal {
+    pub const BYTES_MAX: usize = 32;
+
+    /// Keeps only the start of a longer text.
+    pub fn new(text: &[u8]) -> Self {
+        Self { bytes: first(text), padding: (u64::MAX << text.len().min(Self::BYTES_MAX)) as u32 }
+    }
+
+    #[inline(always)]
+    pub fn begins(&self, bytes: &[u8; Self::BYTES_MAX]) -> bool {
+        equal_any(bytes, [&self.bytes]) | self.padding == u32::MAX
+    }
+}
+
 /// The text from the start of an object, or from the end of a value, to the next value: `,"name":`.
 pub struct Prefix {
-    /// The first bytes of `text`, and a bit for each lane behind its end.
-    head: [Lanes; 2],
-    padding: u32,
+    head: Literal,
     text: Box<[u8]>,
     pub named: Named,
     /// The prefix that last followed this one's value.
@@ -28,11 +47,8 @@ impl Prefix {
     /// Returns the end of the prefix if it stands at `start`. It is not found in the last 32 bytes.
     #[inline(always)]
     pub fn end_in(&self, bytes: &[u8], start: usize) -> Option<usize> {
-        let head = bytes.get(start..start + 2 * Lanes::BYTES)?;
-        let low = Lanes::of(head).equal_each(self.head[0]);
-        let high = Lanes::of(&head[Lanes::BYTES..]).equal_each(self.head[1]);
-        let is_equal = u32::from(low) | u32::from(high) << Lanes::BYTES | self.padding == u32::MAX
-            && (self.padding != 0 || self.begins(&bytes[start..]));
+        let is_equal = self.head.begins(bytes.get(start..)?.first_chunk()?)
+            && (self.head.padding != 0 || self.begins(&bytes[start..]));
         is_equal.then_some(start + self.text.len())
     }
 
@@ -64,8 +80,7 @@ impl Prefixes {
         }
         let index = self.by_text.get(text).copied().unwrap_or_else(|| {
             self.all.push(Prefix {
-                head: [Lanes::of(text), Lanes::of(text.get(Lanes::BYTES..).unwrap_or_default())],
-                padding: (u64::MAX << text.len().min(2 * Lanes::BYTES)) as u32,
+                head: Literal::new(text),
                 text: text.into(),
                 named: look_up(),
                 next: NONE,

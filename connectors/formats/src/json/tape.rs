@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use thalweg_plan::lanes::Lanes;
+use thalweg_plan::lanes::{Lanes, equal_any};
 
 use super::value::{Kind, Token, Value, escape};
 use crate::{bad_values::shortened, records::Framing};
@@ -270,26 +270,26 @@ impl<'a> Tape<'a> {
     }
 }
 
-/// Returns the kind, the text and the end of the scalar at `start`. It leaves escapes, exponents and the last
+/// Returns the kind, the text and the end of the scalar at `start`. It leaves escapes, `NaN` and the last
 /// bytes to [`Tape::value`].
 #[inline(always)]
 pub fn plain_scalar(bytes: &[u8], start: usize) -> Option<(Kind, Range<usize>, usize)> {
     const STEP: usize = 2 * Lanes::BYTES;
     let head: &[u8; STEP + 2] = bytes.get(start..start + STEP + 2)?.first_chunk()?;
     if head[0] == b'"' {
+        let stops = |step: &[u8; STEP]| u64::from(equal_any(step, [&[b'"'; STEP], &[b'\\'; STEP]]));
+        let mut marks = stops(head[1..].first_chunk()?);
         let mut end = start + 1;
-        let mut step = &head[1..=STEP];
-        loop {
-            let stops = |lanes: Lanes| u32::from(lanes.equal(b'"') | lanes.equal(b'\\'));
-            let stops = stops(Lanes::of(step)) | stops(Lanes::of(&step[Lanes::BYTES..])) << Lanes::BYTES;
-            if stops != 0 {
-                let length = stops.trailing_zeros() as usize;
-                end += length;
-                return (step[length] == b'"').then_some((Kind::String, start + 1..end, end + 1));
-            }
-            end += STEP;
-            step = bytes.get(end..end + STEP)?;
+        let mut next = end + STEP;
+        // Longer steps make their number easier to predict.
+        while marks == 0 {
+            let steps = bytes.get(next..next + 2 * STEP)?;
+            marks = stops(steps.first_chunk()?) | stops(steps.last_chunk()?) << STEP;
+            end = next;
+            next += 2 * STEP;
         }
+        end += marks.trailing_zeros() as usize;
+        return (bytes.get(end) == Some(&b'"')).then_some((Kind::String, start + 1..end, end + 1));
     }
     let (kind, length) = if head[0].is_ascii_digit() || head[0] == b'-' && head[1].is_ascii_digit() {
         let digits = |from: usize| {
@@ -300,8 +300,10 @@ pub fn plain_scalar(bytes: &[u8], start: usize) -> Option<(Kind, Range<usize>, u
         if length > Lanes::BYTES {
             length += digits(1 + Lanes::BYTES);
         }
-        if head[length] != b',' && head[length] != b'}' && head[length] > b' ' {
-            return None;
+        if head[length] != b',' {
+            while matches!(bytes.get(start + length)?, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-') {
+                length += 1;
+            }
         }
         (Kind::Number, length)
     } else if head.starts_with(b"null") {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::{
     array::AsArray as _,
-    datatypes::{DataType, Field, Schema},
+    datatypes::{DataType, Field, Int64Type, Schema},
 };
 use proptest::{collection::vec, prelude::*, sample::select};
 
@@ -58,7 +58,7 @@ fn keys_in_the_same_order_are_looked_up_once_for_all_batches() {
     for rows in [1, 50, 1000] {
         assert_eq!(decoder.decode_each(&vec![RECORD; rows], |_, _| Ok(())).unwrap().num_rows(), rows);
     }
-    let objects = decoder.builder.unwrap().objects;
+    let objects = decoder.builder.unwrap().reader;
     assert_eq!([objects.prefixes.misses, objects.nested[0].as_ref().unwrap().prefixes.misses], [2, 2]);
 }
 
@@ -78,4 +78,62 @@ fn a_batch_does_not_keep_the_room_reserved_after_a_larger_one() {
         [1, 1000, 1].map(|rows| decoder.decode_each(&vec![record; rows], |_, _| Ok(())).unwrap());
     assert_eq!(before, after);
     assert_eq!(before.get_array_memory_size(), after.get_array_memory_size());
+}
+
+#[test]
+fn objects_that_differ_only_in_scalars_share_a_layout() {
+    let record = |i: i64| match i % 5 {
+        0 => r#"{"r":null}"#.to_owned(),
+        _ => format!(
+            r#"{{"a name that is longer than one literal": {i}e3, "r":{{"s":"{}","i":{i}}}}}"#,
+            "é".repeat(i as usize)
+        ),
+    };
+    let records = Vec::from_iter((0..500).map(record));
+    let mut decoder = decoder(row(0), false);
+    let batch =
+        decoder.decode_each(&Vec::from_iter(records.iter().map(String::as_bytes)), |_, _| Ok(())).unwrap();
+    let fields = batch.column(0).as_struct().columns();
+    let expected = (0..500).map(|i| (i % 5 != 0).then_some(i));
+    assert!(fields[0].as_primitive::<Int64Type>().iter().eq(expected.clone()));
+    assert!(fields[1].as_string_view().iter().map(|s| Some(s?.chars().count() as i64)).eq(expected));
+    assert_eq!(decoder.builder.unwrap().layouts.misses, 2);
+}
+
+#[test]
+fn layouts_are_rarely_tried_if_none_fits() {
+    let mut decoder = decoder(row(0), false);
+    decoder.decode_each(&vec![RECORD; 10_000], |_, _| Ok(())).unwrap();
+    assert!(decoder.builder.unwrap().layouts.misses < 100);
+}
+
+#[test]
+fn unread_fields_are_skipped_unless_that_would_keep_a_dropped_record() {
+    let decode = |record: &str, read: Option<&[String]>, is_lenient, drops_malformed| {
+        let mut decoder = decoder(row(1), is_lenient);
+        if let Some(read) = read {
+            decoder.skip_unread_fields(0, read, drops_malformed);
+        }
+        [1, 9, 3].map(|rows| decoder.decode_each(&[record.as_bytes(), b"{}"].repeat(rows), |_, _| Ok(())))
+    };
+    let record = r#"{"r":{"i":"bad","s":"a","l":[1],"r":{"i":2}}}"#;
+    for (read, kept) in [(&["s".to_owned()][..], r#"{"r":{"s":"a"}}"#), (&[], r#"{"r":{}}"#)] {
+        let expected = decode(kept, None, false, false);
+        assert_eq!(decode(record, Some(read), false, false), expected);
+        assert_eq!(decode(record, Some(read), true, true), expected);
+        assert!(decode(record, Some(read), false, true)[0].is_err());
+    }
+}
+
+#[test]
+fn of_repeated_rows_the_last_counts_and_the_others_take_no_memory() {
+    let mut decoder =
+        decoder(Field::new_struct("r", vec![row(1).with_name("a"), row(1).with_name("b")], true), false);
+    let last = r#""b":{"r":{"i":3}},"a":{"i":4}"#;
+    let [once, repeated] = [0, 1000].map(|count| {
+        let record = format!(r#"{{"r":{{{}{last}}}}}"#, r#""a":{"r":{"i":1}},"b":{"s":"x"},"#.repeat(count));
+        decoder.decode_each(&[record.as_bytes(); 2], |_, _| Ok(())).unwrap()
+    });
+    assert_eq!(once, repeated);
+    assert!(decoder.builder.unwrap().slots.capacity() < 100);
 }

@@ -39,6 +39,10 @@ impl DecodeRecords for JsonRecords {
         "json"
     }
 
+    fn skip_unread_fields(&mut self, column: usize, read: &[String], drops_malformed: bool) {
+        self.0.skip_unread_fields(column, read, drops_malformed);
+    }
+
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
         let mut counts = Vec::with_capacity(records.len());
         let rows = self.0.decode_each(records, |text, objects| {

@@ -94,6 +94,10 @@ pub trait DecodeRecords: Send {
     fn format(&self) -> &'static str;
     /// Decodes all records, or fails with a reason if any is malformed. Use [`salvage()`] to find out which.
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String>;
+
+    /// Allows NULL for all but the `read` fields of the returned `ROW` column with this index. If the caller
+    /// drops malformed records instead of failing, the same records must remain malformed.
+    fn skip_unread_fields(&mut self, _column: usize, _read: &[String], _drops_malformed: bool) {}
 }
 
 /// Encodes rows as Kafka keys or values.

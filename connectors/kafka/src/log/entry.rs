@@ -6,6 +6,7 @@ use krafka::{
     Compression,
     consumer::TimestampType,
 };
+use thalweg_plan::lanes::prefetch;
 
 use super::{
     compression::Decompressor,
@@ -18,6 +19,9 @@ const PREFIX_BYTES: usize = 12;
 const MAGIC_POSITION: usize = 16;
 /// A batch's checksum covers the bytes from here on.
 const ATTRIBUTES_POSITION: usize = 21;
+/// Each record's length gives the place of the next, so the processor cannot load ahead by itself.
+const PREFETCH_BYTES: usize = 2 << 10;
+const PREFETCH_LINES: usize = 6;
 const CODEC_MASK: u8 = 0x07;
 const LOG_APPEND_TIME: u8 = 0x08;
 
@@ -48,7 +52,7 @@ pub fn end_of(log: &[u8]) -> Option<(i64, Option<i32>)> {
 }
 
 /// A record batch, or a message, which holds further messages if it is compressed.
-pub(super) struct Entry {
+pub(super) struct LogEntry {
     pub batch: Batch,
     /// Where the next record begins in the batch's bytes.
     pub position: usize,
@@ -59,7 +63,7 @@ pub(super) struct Entry {
     base_timestamp_ms: Option<i64>,
 }
 
-impl Entry {
+impl LogEntry {
     /// Leaves the records compressed, because the header may show that they are not wanted.
     pub fn of_batch(mut bytes: Bytes) -> Option<(RecordBatchHeader, Self)> {
         let header = RecordBatchHeader::peek(&bytes).ok()?;
@@ -111,6 +115,7 @@ impl Entry {
     #[inline(always)]
     pub fn next_record(&mut self, batch: u32) -> Option<Location> {
         let bytes = &self.batch.bytes;
+        (0..PREFETCH_LINES).for_each(|line| prefetch(bytes, self.position + PREFETCH_BYTES + 64 * line));
         let mut location = match self.base_timestamp_ms {
             Some(base_ms) => record(bytes, self.position, batch, base_ms)?,
             None => {

@@ -17,7 +17,7 @@ use krafka::{
 };
 use thalweg_connector_core::error::{Error, Result};
 
-use self::entry::Entry;
+use self::entry::LogEntry;
 pub use self::{
     compression::Decompressor,
     entry::{NO_TIMESTAMP, end_of},
@@ -35,7 +35,7 @@ pub struct FetchedLog {
     pub offsets: Range<i64>,
     bytes: Bytes,
     /// The entry in which the previous group has ended.
-    current: Option<Entry>,
+    current: Option<LogEntry>,
     /// The aborted transactions that have not begun, the earliest last.
     aborted: Vec<AbortedTransaction>,
     /// The producers that are within an aborted transaction.
@@ -105,12 +105,12 @@ impl FetchedLog {
     }
 
     /// Opens the next entry. A transaction's marker and an aborted batch have no records left.
-    fn next_entry(&mut self, decompressor: &mut Decompressor) -> Option<Entry> {
+    fn next_entry(&mut self, decompressor: &mut Decompressor) -> Option<LogEntry> {
         let bytes = self.bytes.split_to(entry::first(&self.bytes)?.len());
         if !entry::is_batch(&bytes) {
-            return Entry::of_message(bytes, decompressor);
+            return LogEntry::of_message(bytes, decompressor);
         }
-        let (header, mut entry) = Entry::of_batch(bytes)?;
+        let (header, mut entry) = LogEntry::of_batch(bytes)?;
         while let Some(begun) = self.aborted.pop_if(|next| next.first_offset <= header.last_offset()) {
             self.aborting.insert(begun.producer_id);
         }

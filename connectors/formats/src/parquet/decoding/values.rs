@@ -9,7 +9,10 @@ use arrow::{
 };
 use bytes::Bytes;
 use parquet::{basic::Type, errors::Result, schema::types::ColumnDescriptor};
-use thalweg_plan::{lanes::first, unchecked};
+use thalweg_plan::{
+    lanes::{first, prefetch},
+    unchecked,
+};
 
 use super::corrupt;
 
@@ -233,21 +236,6 @@ impl Values {
                 _ => Arc::new(unchecked::views::<BinaryViewType>(views, buffers, nulls)),
             }
         }
-    }
-}
-
-/// Starts to load the cache line of a byte, which may lie beyond the end.
-#[inline(always)]
-#[cfg_attr(
-    not(target_arch = "x86_64"),
-    expect(unused_variables, reason = "only x86-64 has a stable intrinsic")
-)]
-fn prefetch(bytes: &[u8], at: usize) {
-    #[cfg(target_arch = "x86_64")]
-    // SAFETY: all such processors have the instruction, and it accepts any address.
-    unsafe {
-        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        _mm_prefetch::<_MM_HINT_T0>(bytes.as_ptr().wrapping_add(at).cast());
     }
 }
 

@@ -1,0 +1,158 @@
+//! Reads an object that differs from an earlier one only in its scalars, in one loop for all levels of nesting.
+//!
+//! A layout holds the text between the scalars, and the slot into which the general reader put each of them.
+
+use std::ops::Range;
+
+use super::{
+    objects::Slot,
+    prefixes::{Literal, NONE},
+    tape::{Tape, plain_scalar},
+};
+
+const LAYOUTS_MAX: usize = 6;
+/// A larger object gets no layout, which bounds the memory and the time to learn one.
+const OBJECT_BYTES_MAX: usize = 32 << 10;
+const SLOTS_MAX: usize = 1024;
+/// An object that fits a layout earns one credit, and each layout that was tried before costs one.
+const CREDIT_MAX: usize = 128;
+/// The cost of an object that fits none.
+const MISS_COST: usize = 8;
+/// When the credit is used up, this many objects are left to the general reader.
+const PAUSE_OBJECTS: usize = 4096;
+
+/// The layouts of recent objects, the more frequent ones first.
+#[derive(Default)]
+pub struct Layouts {
+    all: Vec<Layout>,
+    used_credit: usize,
+    paused_objects: usize,
+    #[cfg(test)]
+    pub misses: usize,
+}
+
+impl Layouts {
+    /// Consumes the object that the tape stands at and appends its slots, if it fits a layout.
+    #[inline]
+    pub fn read(&mut self, tape: &mut Tape<'_>, slots: &mut Vec<Slot>) -> bool {
+        let first = slots.len();
+        for (index, layout) in self.all.iter().enumerate() {
+            slots.extend_from_slice(&layout.slots);
+            if let Some(end) = layout.read(tape.whole().as_bytes(), tape.position, &mut slots[first..])
+                && end <= tape.end()
+            {
+                tape.position = end;
+                self.used_credit = self.used_credit.saturating_sub(1);
+                if index > 0 {
+                    self.all.swap(index, index - 1);
+                    self.charge(index);
+                }
+                return true;
+            }
+            slots.truncate(first);
+        }
+        false
+    }
+
+    /// Remembers the layout of a valid `object` in `bytes`, for which the general reader has made `slots`.
+    #[inline]
+    pub fn learn(&mut self, bytes: &[u8], object: Range<usize>, slots: &[Slot]) {
+        if self.paused_objects > 0 {
+            self.paused_objects -= 1;
+            return;
+        }
+        #[cfg(test)]
+        {
+            self.misses += 1;
+        }
+        if let Some(layout) = Layout::of(bytes, object, slots) {
+            self.all.truncate(LAYOUTS_MAX - 1);
+            self.all.push(layout);
+        }
+        self.charge(MISS_COST);
+    }
+
+    fn charge(&mut self, cost: usize) {
+        self.used_credit += cost;
+        if self.used_credit >= CREDIT_MAX {
+            self.all.clear();
+            self.used_credit = 0;
+            self.paused_objects = PAUSE_OBJECTS;
+        }
+    }
+}
+
+struct Layout {
+    steps: Vec<LayoutStep>,
+    slots: Vec<Slot>,
+}
+
+/// A literal, and the scalar that may follow it.
+struct LayoutStep {
+    literal: Literal,
+    length: u8,
+    has_scalar: bool,
+    /// `NONE` if no column reads the scalar.
+    slot: usize,
+}
+
+impl Layout {
+    /// Returns `None` for an object with arrays, maps or scalars that are not plain.
+    #[cold]
+    fn of(bytes: &[u8], object: Range<usize>, slots: &[Slot]) -> Option<Self> {
+        if object.len() > OBJECT_BYTES_MAX
+            || slots.len() > SLOTS_MAX
+            || slots.iter().any(|slot| matches!(slot, Slot::Tokens(_)))
+        {
+            return None;
+        }
+        let mut layout = Self { steps: Vec::new(), slots: slots.to_vec() };
+        let mut literal_start = object.start;
+        let mut position = object.start;
+        while position < object.end {
+            if matches!(bytes[position], b'{' | b'}' | b':' | b',' | ..=b' ') {
+                position += 1;
+                continue;
+            }
+            let (_, text, end) = plain_scalar(bytes, position)?;
+            let is_key = bytes[end..].trim_ascii_start().starts_with(b":");
+            if !is_key {
+                layout.push_literal(&bytes[literal_start..position]);
+                let is_its = |slot: &Slot| matches!(slot, Slot::Scalar { start, .. } if *start == text.start);
+                let step = layout.steps.last_mut()?;
+                step.has_scalar = true;
+                step.slot = slots.iter().position(is_its).unwrap_or(NONE);
+                literal_start = end;
+            }
+            position = end;
+        }
+        layout.push_literal(&bytes[literal_start..object.end]);
+        Some(layout)
+    }
+
+    fn push_literal(&mut self, text: &[u8]) {
+        for part in text.chunks(Literal::BYTES_MAX) {
+            let literal = Literal::new(part);
+            self.steps.push(LayoutStep { literal, length: part.len() as u8, has_scalar: false, slot: NONE });
+        }
+    }
+
+    /// Returns the end of the object at `position`, if it has this layout.
+    #[inline(never)]
+    fn read(&self, bytes: &[u8], mut position: usize, slots: &mut [Slot]) -> Option<usize> {
+        for step in &self.steps {
+            if !step.literal.begins(bytes.get(position..)?.first_chunk()?) {
+                return None;
+            }
+            position += usize::from(step.length);
+            if step.has_scalar {
+                let (kind, text, end) = plain_scalar(bytes, position)?;
+                if let Some(slot) = slots.get_mut(step.slot) {
+                    *slot = Slot::Scalar { kind, start: text.start, end: text.end };
+                }
+                position = end;
+            }
+        }
+        Some(position)
+    }
+}
