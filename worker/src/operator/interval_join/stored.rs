@@ -29,6 +29,8 @@ use crate::{
 /// Smaller batches are merged into blocks of up to `BLOCK_BYTES`.
 const SMALL_ROWS: usize = 1024;
 const BLOCK_BYTES: usize = 512 << 10;
+/// Small blocks wait until there are this many, because a merge has a fixed cost for each column.
+const MERGED_BLOCKS: usize = 8;
 /// Indexing a row costs about as much as scanning it this many times.
 const SCANS_PER_ROW: usize = 4;
 /// Starting a scan costs about as much as scanning this many rows.
@@ -77,6 +79,8 @@ pub(super) struct StoredSide {
     next_expiry_ms: i64,
     /// The rows that may still be scanned before the index is built.
     scan_budget: usize,
+    /// The number of small blocks since the last merge or large block.
+    unmerged_blocks: usize,
     next_id: u64,
     block_bytes: usize,
     table: u16,
@@ -96,6 +100,7 @@ impl StoredSide {
             spilled_chunks: Vec::new(),
             next_expiry_ms: i64::MAX,
             scan_budget: 0,
+            unmerged_blocks: 0,
             next_id: 0,
             block_bytes: 0,
             table,
@@ -121,22 +126,31 @@ impl StoredSide {
         self.row_count += count;
         self.block_bytes += bytes;
         self.scan_budget = (self.scan_budget + SCANS_PER_ROW * count).min(SCANS_PER_ROW * self.row_count);
-        if count < SMALL_ROWS { self.merge_last_blocks() } else { Ok(()) }
+        self.unmerged_blocks = if count < SMALL_ROWS { self.unmerged_blocks + 1 } else { 0 };
+        if self.unmerged_blocks == MERGED_BLOCKS { self.merge_last_blocks() } else { Ok(()) }
     }
 
-    /// Only blocks of similar size are merged, so that each row is copied O(log n) times.
+    /// Merges the new small blocks, and older ones of similar size, so that each row is copied O(log n) times.
     fn merge_last_blocks(&mut self) -> Result<()> {
-        while let [.., before, last] = &mut self.blocks[..]
-            && before.end_id() == last.first_id
-            && before.rows.num_rows() < 2 * last.rows.num_rows()
-            && before.bytes + last.bytes <= BLOCK_BYTES
-        {
-            before.rows = compacted(&concat_batches(&self.schema, [&before.rows, &last.rows])?)?;
-            before.span = covering(&before.span, &last.span);
-            before.bytes += last.bytes;
-            before.chunk = None;
-            self.blocks.pop();
+        self.unmerged_blocks = 0;
+        let Some(mut merged) = self.blocks.pop() else { return Ok(()) };
+        let mut batches = vec![merged.rows.clone()];
+        while let Some(before) = self.blocks.pop_if(|before| {
+            let is_similar = (before.rows.num_rows() as u64) < 2 * (self.next_id - merged.first_id);
+            before.end_id() == merged.first_id
+                && (batches.len() < MERGED_BLOCKS || is_similar)
+                && before.bytes + merged.bytes <= BLOCK_BYTES
+        }) {
+            merged.first_id = before.first_id;
+            merged.span = covering(&before.span, &merged.span);
+            merged.bytes += before.bytes;
+            merged.chunk = None;
+            batches.push(before.rows);
         }
+        if batches.len() > 1 {
+            merged.rows = compacted(&concat_batches(&self.schema, batches.iter().rev())?)?;
+        }
+        self.blocks.push(merged);
         Ok(())
     }
 

@@ -233,7 +233,7 @@ fn state_and_checkpoints_of_small_batches_follow_the_interval() {
         stored_rows += new.map(|chunk| chunk.rows.num_rows()).sum::<usize>();
         bytes.push(join.bytes());
     }
-    assert!(stored_rows < 60_000, "{stored_rows} rows");
+    assert!(stored_rows < 40_000, "{stored_rows} rows");
     assert!(bytes[500..].iter().max().unwrap() / bytes[..200].iter().max().unwrap() < 2);
 }
 
