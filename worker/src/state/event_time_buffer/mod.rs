@@ -17,7 +17,7 @@ use datafusion::{
     physical_expr::PhysicalExpr,
 };
 
-use self::parts::{Part, Parts};
+use self::parts::{BufferedBatch, BufferedBatches};
 use super::{
     progress::Progress,
     sorted_runs::{Order, SortPosition, SortedRuns},
@@ -34,7 +34,7 @@ pub struct EventTimeBuffer {
     table: u16,
     key_groups: u16,
     /// The batches in memory.
-    parts: Parts,
+    parts: BufferedBatches,
     /// `None` if all rows stay in memory.
     spilled: Option<SortedRuns>,
 }
@@ -43,7 +43,7 @@ impl EventTimeBuffer {
     /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
-        Self { order, table, key_groups, parts: Parts::default(), spilled: None }
+        Self { order, table, key_groups, parts: BufferedBatches::default(), spilled: None }
     }
 
     /// Enables spilling to `disk`.
@@ -69,7 +69,7 @@ impl EventTimeBuffer {
 
     /// Buffers rows without checking for lateness.
     pub fn hold(&mut self, batch: RecordBatch) -> Result<()> {
-        if let Some(part) = Part::of(batch, self.order.time)? {
+        if let Some(part) = BufferedBatch::of(batch, self.order.time)? {
             self.parts.push_newest(part)?;
         }
         Ok(())
@@ -129,7 +129,7 @@ impl EventTimeBuffer {
             let from_disk = spilled.take(upto)?;
             taken.splice(..0, from_disk.rows);
             for rest in from_disk.rest.into_iter().rev() {
-                if let Some(part) = Part::of(rest, self.order.time)? {
+                if let Some(part) = BufferedBatch::of(rest, self.order.time)? {
                     self.parts.push_oldest(part);
                 }
             }
@@ -184,7 +184,7 @@ impl EventTimeBuffer {
         {
             return Ok(());
         }
-        if let Some(mut part) = Part::of(chunk.rows.clone(), self.order.time)? {
+        if let Some(mut part) = BufferedBatch::of(chunk.rows.clone(), self.order.time)? {
             part.chunk = Some(chunk);
             self.parts.push_newest(part)?;
         }

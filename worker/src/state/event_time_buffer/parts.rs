@@ -21,7 +21,7 @@ use crate::{
 const MERGED_ROWS_MAX: usize = 2048;
 const MERGED_BYTES_MAX: usize = 256 << 10;
 
-pub(super) struct Part {
+pub(super) struct BufferedBatch {
     pub rows: RecordBatch,
     /// The chunk from an earlier snapshot, reused so that the rows are stored only once.
     pub chunk: Option<Arc<StateChunk>>,
@@ -34,7 +34,7 @@ pub(super) struct Part {
     is_rest: bool,
 }
 
-impl Part {
+impl BufferedBatch {
     /// Returns `None` for an empty batch. A row with a NULL time is due immediately.
     pub fn of(rows: RecordBatch, time: usize) -> Result<Option<Self>> {
         let times = times(rows.column(time))?;
@@ -107,15 +107,15 @@ fn time_of(times: &TimestampMillisecondArray, row: usize) -> i64 {
 }
 
 #[derive(Default)]
-pub(super) struct Parts {
+pub(super) struct BufferedBatches {
     /// By their position in the order of arrival.
-    pub by_position: BTreeMap<i64, Part>,
+    pub by_position: BTreeMap<i64, BufferedBatch>,
     /// The earliest time and the position of each part.
     by_time: BTreeSet<(i64, i64)>,
     pub bytes: usize,
 }
 
-impl Parts {
+impl BufferedBatches {
     pub fn is_empty(&self) -> bool {
         self.by_position.is_empty()
     }
@@ -125,7 +125,7 @@ impl Parts {
         self.by_time.first().map_or(i64::MAX, |(first_ms, _)| *first_ms)
     }
 
-    pub fn push_newest(&mut self, mut part: Part) -> Result<()> {
+    pub fn push_newest(&mut self, mut part: BufferedBatch) -> Result<()> {
         while let Some((&position, last)) = self.by_position.last_key_value()
             && last.merges_with(&part)
         {
@@ -136,7 +136,7 @@ impl Parts {
         Ok(())
     }
 
-    pub fn push_oldest(&mut self, part: Part) {
+    pub fn push_oldest(&mut self, part: BufferedBatch) {
         self.insert(self.by_position.first_key_value().map_or(0, |(first, _)| first - 1), part);
     }
 
@@ -164,13 +164,13 @@ impl Parts {
         self.by_time.range(..=(until_ms, i64::MAX)).map(|(_, position)| *position)
     }
 
-    fn insert(&mut self, position: i64, part: Part) {
+    fn insert(&mut self, position: i64, part: BufferedBatch) {
         self.bytes += part.bytes;
         self.by_time.insert((part.first_ms, position));
         self.by_position.insert(position, part);
     }
 
-    fn remove(&mut self, position: i64) -> Part {
+    fn remove(&mut self, position: i64) -> BufferedBatch {
         let part = self.by_position.remove(&position).expect("the position is that of a part");
         self.bytes -= part.bytes;
         self.by_time.remove(&(part.first_ms, position));
