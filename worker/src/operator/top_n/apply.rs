@@ -6,13 +6,20 @@ use thalweg_plan::stream::changelog::is_updating;
 
 use super::{
     changes::{Change, Moves, by_rank, push_update},
+    deferred::InputChange,
     operator::TopN,
     rows::Retracts,
 };
-use crate::operator::changelog::{self, Weights};
+use crate::{
+    operator::changelog::{self, Weights},
+    own_bytes::compacted,
+};
+
+/// If at most one in this many rows of a batch is stored, their strings are copied, which frees the others'.
+const COPIED_SHARE: usize = 16;
 
 /// What a batch has done to the lists so far.
-struct Edits {
+struct ListEdits {
     /// The id of the batch's first row.
     first: u32,
     /// `None` for a single rank, which `previous` covers.
@@ -32,7 +39,7 @@ impl TopN {
         let first = self.rows.len() as u32;
         self.stage(rows)?;
         let moves = (self.plan.fetch != 1).then(|| Moves::new(first, partitions.len()));
-        let mut edits = Edits { first, moves, previous: Vec::new() };
+        let mut edits = ListEdits { first, moves, previous: Vec::new() };
         let (kept, unknown) = match self.updating {
             true => ((0..partitions.len() as u32).collect(), self.update(partitions, weights, &mut edits)),
             false => (self.append(partitions, &mut edits), Vec::new()),
@@ -43,7 +50,11 @@ impl TopN {
             return Ok(None);
         }
         let kept = UInt32Array::from(kept);
-        let stored = if self.updating { rows.clone() } else { changelog::take_rows(rows, &kept)? };
+        let stored = match kept.len() {
+            _ if self.updating => rows.clone(),
+            count if count * COPIED_SHARE > partitions.len() => changelog::take_rows(rows, &kept)?,
+            _ => compacted(&changelog::take_rows(rows, &kept)?)?,
+        };
         let kept = kept.values();
         self.rows.store(kept, stored.columns().to_vec())?;
         if kept.len() < partitions.len() {
@@ -76,7 +87,7 @@ impl TopN {
     }
 
     /// Ranks insert-only rows, and returns the offsets of those that are in a list afterwards.
-    fn append(&mut self, partitions: &[usize], edits: &mut Edits) -> Vec<u32> {
+    fn append(&mut self, partitions: &[usize], edits: &mut ListEdits) -> Vec<u32> {
         let rank_end = self.rank_end();
         let mut is_listed = vec![false; partitions.len()];
         for (offset, partition) in partitions.iter().copied().enumerate() {
@@ -84,7 +95,8 @@ impl TopN {
             let list = &self.lists[partition];
             if list.len() < rank_end {
                 is_listed[offset] = true;
-                self.insert(row, partition, edits);
+                self.touch(partition, edits);
+                self.insert(row, partition, &mut edits.moves);
                 continue;
             }
             if list.last().is_none_or(|last| self.rows.compare(last, row).is_lt()) {
@@ -108,7 +120,7 @@ impl TopN {
     }
 
     /// Applies a changelog, and returns the retractions of unknown rows that are to be forwarded.
-    fn update(&mut self, partitions: &[usize], weights: &Weights, edits: &mut Edits) -> Vec<Change> {
+    fn update(&mut self, partitions: &[usize], weights: &Weights, edits: &mut ListEdits) -> Vec<Change> {
         let passes_unknown: Vec<bool> = match self.forwards_unknown {
             true => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
             false => Vec::new(),
@@ -122,13 +134,18 @@ impl TopN {
             let rows = || (start..).zip(&partitions[start..start + step]);
             for (offset, partition) in rows() {
                 for _ in 0..changelog::weight(weights, offset) {
-                    self.insert(edits.first + offset as u32, *partition, edits);
+                    let row = edits.first + offset as u32;
+                    self.apply_or_defer(
+                        InputChange { partition: *partition as u32, row, is_retraction: false },
+                        edits,
+                    );
                 }
             }
             for (offset, partition) in rows() {
                 let row = edits.first + offset as u32;
                 for _ in changelog::weight(weights, offset)..0 {
-                    if !self.remove(row, *partition, edits) && passes_unknown.get(offset) == Some(&true) {
+                    let change = InputChange { partition: *partition as u32, row, is_retraction: true };
+                    if !self.apply_or_defer(change, edits) && passes_unknown.get(offset) == Some(&true) {
                         unknown.push(Change { row, partition: *partition as u32, rank: 0, weight: -1 });
                     }
                 }
@@ -139,22 +156,49 @@ impl TopN {
         unknown
     }
 
-    fn insert(&mut self, row: u32, partition: usize, edits: &mut Edits) {
-        self.touch(partition, edits);
+    /// Returns `false` if the change retracts an unknown row and was not deferred.
+    fn apply_or_defer(&mut self, change: InputChange, edits: &mut ListEdits) -> bool {
+        self.touch(change.partition as usize, edits);
+        if self.deferred.are_due {
+            self.apply_deferred();
+        }
+        let may_defer =
+            matches!(self.retracts, Retracts::EqualRow) && !self.forwards_unknown && self.spilled.is_none();
+        let list = &self.lists[change.partition as usize];
+        let rank_end = self.rank_end();
+        (may_defer && self.deferred.defer(change, list, rank_end, &self.rows.sort_keys))
+            || self.apply_change(change, &mut edits.moves)
+    }
+
+    /// Brings the lists and `live` up to date. The top rows stay the same.
+    pub(super) fn apply_deferred(&mut self) {
+        for change in self.deferred.take(&self.rows.sort_keys) {
+            self.apply_change(change, &mut None);
+        }
+    }
+
+    fn apply_change(&mut self, change: InputChange, moves: &mut Option<Moves>) -> bool {
+        if change.is_retraction {
+            return self.remove(change.row, change.partition as usize, moves);
+        }
+        self.insert(change.row, change.partition as usize, moves);
+        true
+    }
+
+    fn insert(&mut self, row: u32, partition: usize, moves: &mut Option<Moves>) {
         let at = self.rows.position(&self.lists[partition], row);
         self.lists[partition].insert(at, row);
         self.rows.index(partition, row);
         self.live += 1;
-        self.record_shift(partition, at, 1, edits);
+        self.record_shift(partition, at, 1, moves);
     }
 
     /// Returns whether the partition had the retracted row.
-    fn remove(&mut self, row: u32, partition: usize, edits: &mut Edits) -> bool {
-        self.touch(partition, edits);
+    fn remove(&mut self, row: u32, partition: usize, moves: &mut Option<Moves>) -> bool {
         let found = self.rows.find_retracted(&self.retracts, partition, &self.lists[partition], row);
         let Some(positions) = found else { return false };
         for at in positions.rev() {
-            self.record_shift(partition, at, -1, edits);
+            self.record_shift(partition, at, -1, moves);
             let removed = self.lists[partition].remove(at);
             self.live -= 1;
             self.spilled.iter_mut().for_each(|spilled| spilled.mark_removed(removed));
@@ -163,8 +207,8 @@ impl TopN {
     }
 
     /// Records the effect on the top of the row at `at`, which was just inserted or is about to be removed.
-    fn record_shift(&self, partition: usize, at: usize, weight: i64, edits: &mut Edits) {
-        if let Some(moves) = edits.moves.as_mut().filter(|_| at < self.rank_end()) {
+    fn record_shift(&self, partition: usize, at: usize, weight: i64, moves: &mut Option<Moves>) {
+        if let Some(moves) = moves.as_mut().filter(|_| at < self.rank_end()) {
             let list = &self.lists[partition];
             moves.add(partition, list.get(at.max(self.plan.skip)), weight);
             moves.add(partition, list.get(self.rank_end()), -weight);
@@ -172,7 +216,7 @@ impl TopN {
     }
 
     #[inline]
-    fn touch(&mut self, partition: usize, edits: &mut Edits) {
+    fn touch(&mut self, partition: usize, edits: &mut ListEdits) {
         if !self.touched.mark(partition) {
             return;
         }
@@ -188,7 +232,13 @@ impl TopN {
     fn replacements(&self, touched: &[u32], previous: &[Option<u32>]) -> Vec<Change> {
         let current = |at: usize| self.lists[touched[at] as usize].get(self.plan.skip);
         let mut order: Vec<usize> = (0..touched.len()).collect();
-        order.sort_by_cached_key(|at| current(*at).map_or(0, |row| row + 1));
+        if !self.updating && self.plan.skip == 0 {
+            // Each touched partition has exactly one of the rows that were stored last.
+            let first = self.rows.len() - touched.len();
+            (0..touched.len()).for_each(|at| order[current(at).map_or(0, |row| row as usize - first)] = at);
+        } else {
+            order.sort_by_cached_key(|at| current(*at).map_or(0, |row| row + 1));
+        }
         let mut changes = Vec::with_capacity(2 * touched.len());
         for at in order {
             push_update(touched[at], self.rank_end(), [previous[at], current(at)], &mut changes);

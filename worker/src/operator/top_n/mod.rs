@@ -9,6 +9,7 @@ mod list;
 mod sort_keys;
 mod rows;
 mod changes;
+mod deferred;
 mod disk_state;
 mod operator;
 mod apply;

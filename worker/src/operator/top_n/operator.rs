@@ -17,9 +17,10 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
     changes::Change,
+    deferred::DeferredChanges,
     disk_state::SpilledPartitions,
     list::{INLINE_ROWS, List},
-    rows::{RankedRows, Retracts},
+    rows::{PART_ROWS, RankedRows, Retracts},
 };
 use crate::{
     evaluate::sort_order::SortOrder,
@@ -35,9 +36,6 @@ use crate::{
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
 const COMPACTION_SLACK: usize = 16 << 10;
-
-/// Maximum rows to materialize in one batch.
-const PART_ROWS: usize = 64 << 10;
 
 /// The partitioning, order and rank range of a Top-N.
 pub struct TopNPlan {
@@ -67,6 +65,8 @@ pub struct TopN {
     pub(super) partitions: KeyTable,
     /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
     pub(super) lists: Vec<List>,
+    /// Must be applied before whole lists are read or ids change.
+    pub(super) deferred: DeferredChanges,
     pub(super) rows: RankedRows,
     /// The total length of `lists`.
     pub(super) live: usize,
@@ -108,6 +108,7 @@ impl TopN {
             updating: is_updating(input),
             partitions: KeyTable::numbering(keys)?,
             lists: Vec::new(),
+            deferred: DeferredChanges::default(),
             rows: RankedRows::new(Arc::clone(&columns), newest_first),
             columns,
             live: 0,
@@ -152,6 +153,7 @@ impl TopN {
             self.sweep_with_spilling(oldest_ms);
             return Ok(());
         }
+        self.apply_deferred();
         let is_expired = |partition: &usize| self.changed_ms[*partition] <= oldest_ms;
         if !(0..self.lists.len()).any(|partition| is_expired(&partition)) {
             return Ok(());
@@ -249,8 +251,15 @@ impl TopN {
         next.rows(changelog::batch(&self.plan.schema, columns, weights)?)
     }
 
+    fn has_many_dead_rows(&self) -> bool {
+        self.rows.len() > 2 * self.live + COMPACTION_SLACK
+    }
+
     fn compact(&mut self) -> Result<()> {
-        if self.rows.len() > 2 * self.live + COMPACTION_SLACK {
+        if self.has_many_dead_rows() || self.log.is_long(self.live) {
+            self.apply_deferred();
+        }
+        if self.has_many_dead_rows() {
             self.flush()?;
             self.drop_dead_rows()?;
         }
@@ -286,9 +295,9 @@ impl TopN {
 
     /// Returns the live row ids in arrival order, each repeated by its multiplicity.
     fn live_rows_repeated(&self) -> Vec<u32> {
-        let mut live: Vec<u32> = self.lists.iter().flat_map(|list| list.iter_from(0)).collect();
-        live.sort_unstable();
-        live
+        let mut counts = vec![0u32; self.rows.len()];
+        self.lists.iter().flat_map(|list| list.iter_from(0)).for_each(|row| counts[row as usize] += 1);
+        (0..).zip(counts).flat_map(|(row, count)| std::iter::repeat_n(row, count as usize)).collect()
     }
 
     fn live_rows(&self) -> Vec<u32> {
@@ -302,6 +311,7 @@ impl TopN {
         let allocated = self.lists.len() * heap_bytes(size_of::<u32>()) + self.live * size_of::<u32>();
         let lists = self.lists.capacity() * size_of::<List>()
             + if are_inline { 0 } else { allocated }
+            + self.deferred.bytes()
             + self.changed_ms.capacity() * size_of::<i64>();
         let spilled = self.spilled.as_ref().map_or(0, SpilledPartitions::bytes);
         self.partitions.bytes() + self.rows.bytes() + lists + self.log.unshared_bytes() + spilled

@@ -1,7 +1,7 @@
 //! The row storage of Top-N. Stored rows and rows of the current batch share one id space, so a new row can
 //! be ranked before it is copied.
 
-use std::{cmp::Ordering, collections::BTreeSet, ops::Range};
+use std::{cmp::Ordering, collections::BTreeSet, ops::Range, sync::Arc};
 
 use arrow::{
     array::{ArrayRef, AsArray as _, RecordBatch},
@@ -12,8 +12,13 @@ use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
 use super::{list::List, sort_keys::SortKeys};
-use crate::state::{key_group::hashes, row_store::RowStore};
+use crate::{
+    own_bytes::compacted_column,
+    state::{key_group::hashes, row_store::RowStore},
+};
 
+/// Maximum rows to materialize in one batch.
+pub const PART_ROWS: usize = 64 << 10;
 /// A partition gets an index once a retraction does not find its row among this many ties.
 const SCANNED_TIES: usize = 16;
 /// What a row takes in an index of average load.
@@ -165,7 +170,13 @@ impl RankedRows {
 
     /// Keeps only the given rows, renumbered by their position in the ascending slice. Drops all indexes.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
-        self.rows.keep(numbers)?;
+        let mut kept = RowStore::new(Arc::clone(self.rows.schema()));
+        for part in numbers.chunks(PART_ROWS) {
+            // Without a copy, one live row would hold the strings of its whole input batch.
+            let columns: Result<_, _> = self.take(part)?.iter().map(compacted_column).collect();
+            kept.push(columns?, part.len())?;
+        }
+        self.rows = kept;
         self.sort_keys.keep_from(0, numbers);
         if !self.tags.is_empty() {
             self.tags = numbers.iter().map(|number| self.tags[*number as usize]).collect();

@@ -31,13 +31,18 @@ impl SortKeys {
         self.push_parts(head, tail);
     }
 
+    /// Returns the first bytes of a row's key.
+    #[inline(always)]
+    pub fn head(&self, row: u32) -> u128 {
+        self.heads.get(row as usize).copied().unwrap_or_default()
+    }
+
     /// Compares the keys of two rows.
     #[inline(always)]
     pub fn compare(&self, left: u32, right: u32) -> Ordering {
         #[cfg(test)]
         self.comparisons.set(self.comparisons.get() + 1);
-        let head = |row: u32| self.heads.get(row as usize).copied().unwrap_or_default();
-        let order = head(left).cmp(&head(right));
+        let order = self.head(left).cmp(&self.head(right));
         if self.ends.is_empty() || order.is_ne() { order } else { self.compare_tails(left, right) }
     }
 

@@ -45,6 +45,7 @@ impl TopN {
 
     /// Creates the table on `disk`, and moves all partitions there.
     fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
+        self.apply_deferred();
         let keys = Arc::clone(self.partitions.schema());
         let is_timed = self.expiry.is_some();
         let mut on_disk =
