@@ -81,7 +81,13 @@ impl Encoder {
         true
     }
 
+    #[inline]
     fn write_part(&self, row: usize, to: &mut Vec<u8>) {
+        if let Self { nulls: None, values: Values::Fixed { bytes, width: 8 } } = self {
+            let mut part = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+            part[size_of::<u32>()..].copy_from_slice(&bytes[row * 8..][..8]);
+            return to.extend_from_slice(&part);
+        }
         write_part(to, |to| self.write(row, to));
     }
 }
@@ -184,6 +190,10 @@ fn decode(data_type: &DataType, values: &[Option<&[u8]>]) -> Result<ArrayRef> {
             let mut bytes = MutableBuffer::new(values.len() * width);
             for value in values {
                 match value {
+                    // A copy of a known size needs no call.
+                    Some(value) if let Ok(word) = <[u8; 8]>::try_from(*value) => {
+                        bytes.push(u64::from_ne_bytes(word))
+                    }
                     Some(value) => bytes.extend_from_slice(value),
                     None => bytes.extend_zeros(width),
                 }

@@ -11,7 +11,7 @@ use datafusion::{
     logical_expr::{EmitTo, GroupsAccumulator},
 };
 
-use super::encoded_rows::{EncodedRows, encode};
+use super::encoded_rows::{EncodedRows, RowBuffer, encode};
 use crate::operator::window_aggregate::Kernel;
 
 type Accumulators = Vec<Box<dyn GroupsAccumulator>>;
@@ -21,7 +21,7 @@ pub enum Content {
     /// Each session gives one row. The accumulators have a group for each run.
     Aggregates { kernel: Kernel, accumulators: Accumulators },
     /// Each input row is emitted with its session's bounds.
-    Rows { input: SchemaRef, keys: Vec<usize>, runs: Vec<EncodedRows>, heap_bytes: usize },
+    Rows { input: SchemaRef, keys: Vec<usize>, buffer: RowBuffer },
 }
 
 impl Content {
@@ -32,7 +32,7 @@ impl Content {
 
     /// Keeps the rows of `input`. `keys` are the indices of the `PARTITION BY` columns.
     pub fn rows(input: SchemaRef, keys: Vec<usize>) -> Self {
-        Self::Rows { input, keys, runs: Vec::new(), heap_bytes: 0 }
+        Self::Rows { input, keys, buffer: RowBuffer::default() }
     }
 
     pub(super) fn kernel(&self) -> Option<&Kernel> {
@@ -80,14 +80,7 @@ impl Content {
                     accumulator.update_batch(values, row_runs, filter.as_ref(), run_count)?;
                 }
             }
-            Self::Rows { runs, heap_bytes, .. } => {
-                runs.resize_with(run_count, EncodedRows::default);
-                for (row, run) in encode(batch.columns(), batch.num_rows())?.iter().flatten().zip(row_runs) {
-                    *heap_bytes -= runs[*run].heap_bytes();
-                    runs[*run].push(row);
-                    *heap_bytes += runs[*run].heap_bytes();
-                }
-            }
+            Self::Rows { buffer, .. } => buffer.extend(&encode(batch.columns(), batch.num_rows())?, row_runs),
         }
         Ok(())
     }
@@ -98,10 +91,21 @@ impl Content {
             Self::Aggregates { kernel, accumulators } => {
                 encoded_states(std::mem::replace(accumulators, kernel.accumulators()?), run_count)
             }
-            Self::Rows { runs, heap_bytes, .. } => {
-                *heap_bytes = 0;
-                Ok(std::mem::take(runs))
+            Self::Rows { buffer, .. } => Ok(std::mem::take(buffer).by_run(run_count)),
+        }
+    }
+
+    /// Returns the content of each run, and keeps it.
+    pub(super) fn copy(&mut self, run_count: usize) -> Result<Vec<EncodedRows>> {
+        match self {
+            _ if run_count == 0 => Ok(Vec::new()),
+            Self::Aggregates { kernel, accumulators } => {
+                // Reading an accumulator's state consumes it.
+                let states = state_columns(std::mem::take(accumulators))?;
+                *accumulators = merged(kernel, &states, &Vec::from_iter(0..run_count), run_count)?;
+                Ok(encode(&states, run_count)?.iter().flatten().map(EncodedRows::of).collect())
             }
+            Self::Rows { buffer, .. } => Ok(buffer.by_run(run_count)),
         }
     }
 
@@ -110,7 +114,7 @@ impl Content {
             Self::Aggregates { accumulators, .. } => {
                 accumulators.iter().map(|accumulator| accumulator.size()).sum()
             }
-            Self::Rows { runs, heap_bytes, .. } => size_of_val(&runs[..]) + heap_bytes,
+            Self::Rows { buffer, .. } => buffer.bytes(),
         }
     }
 }
@@ -134,9 +138,13 @@ pub fn merged(
 
 /// Returns the partial aggregates of each of `count` groups.
 pub fn encoded_states(accumulators: Accumulators, count: usize) -> Result<Vec<EncodedRows>> {
+    Ok(encode(&state_columns(accumulators)?, count)?.iter().flatten().map(EncodedRows::of).collect())
+}
+
+fn state_columns(accumulators: Accumulators) -> Result<Vec<ArrayRef>> {
     let mut columns = Vec::new();
     for mut accumulator in accumulators {
         columns.extend(accumulator.state(EmitTo::All)?);
     }
-    Ok(encode(&columns, count)?.iter().flatten().map(EncodedRows::of).collect())
+    Ok(columns)
 }

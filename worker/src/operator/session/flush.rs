@@ -1,5 +1,5 @@
-//! Moves runs to keyed state: at a checkpoint, when they fill their buffer, and before one of their sessions may
-//! close, which is about once in a gap.
+//! Moves runs to keyed state: at most checkpoints, when they fill their buffer, and before one of their
+//! sessions may close, which is about once in a gap.
 //!
 //! In the last case, the sessions of new keys wait in a queue until the next flush. Short sessions close before
 //! that, and so never cost an entry and a timer.
@@ -47,6 +47,7 @@ impl SessionWindows {
     pub(super) fn flush(&mut self, flush: Flush) -> Result<()> {
         let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
         let flushed = std::mem::replace(&mut self.runs, empty);
+        self.checkpoints_buffer = flush == Flush::KeepNewSessions;
         self.buffer_memory.free();
         self.store_unstored()?;
         if flushed.all.is_empty() {
@@ -73,8 +74,8 @@ impl SessionWindows {
                     self.unstored.push_back((key, Session::new(run.first_ms, run.last_ms, rows)));
                     continue;
                 }
-                let added = self.store.add(&key, run.first_ms..=run.last_ms, &rows);
-                if added.has_grown && self.content.kernel().is_some() {
+                let has_grown = self.store.add(&key, run.first_ms..=run.last_ms, rows);
+                if has_grown && self.content.kernel().is_some() {
                     grown.push((key, run.first_ms));
                 }
             }
@@ -95,7 +96,7 @@ impl SessionWindows {
             let states =
                 encoded_states(merged(kernel, &columns, &row_sessions, sessions.len())?, sessions.len())?;
             self.store.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
-            for ((key, session), rows) in sessions.iter().zip(&states) {
+            for ((key, session), rows) in sessions.iter().zip(states) {
                 self.store.add(key, session.first_ms..=session.last_ms, rows);
             }
             self.store.state.fit_memory()?;

@@ -1,10 +1,7 @@
 //! The operator of session windows. It collects rows in runs, flushes those to keyed state, and emits the sessions
 //! that a watermark closes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use arrow::{
     array::{
@@ -23,7 +20,6 @@ use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
 use super::{
     content::{Content, merged},
-    encoded_rows::EncodedRows,
     flush::{Flush, sort_by_end},
     runs::Runs,
     sessions::Sessions,
@@ -70,6 +66,8 @@ pub struct SessionWindows {
     /// Flushed runs that may close without entering keyed state, in the order of their ends.
     pub(super) unstored: Detached,
     pub(super) unstored_bytes: usize,
+    /// Whether the next checkpoint stores the runs and `unstored` as they are, instead of flushing them.
+    pub(super) checkpoints_buffer: bool,
     pub(super) buffer_memory: MemoryReservation,
     pub(super) store: SessionStore,
     pub(super) progress: Progress,
@@ -98,6 +96,7 @@ impl SessionWindows {
             last_ms: i64::MIN,
             unstored: Detached::new(),
             unstored_bytes: 0,
+            checkpoints_buffer: false,
             buffer_memory,
             progress: Progress::default(),
             due: None,
@@ -105,36 +104,32 @@ impl SessionWindows {
         })
     }
 
-    /// Drops the rows that join no open session, and whose own would be closed already. That depends on all
-    /// earlier rows of their keys, so the times of those go to keyed state first.
+    /// Drops the rows that join no open session, and whose own would be closed already.
+    ///
+    /// This changes no stored session: to merge two before their runs are added would change the order of rows.
     fn without_late_rows(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
         self.store_unstored()?;
         let gap_ms = self.shape.gap_ms;
         let times = times(batch.column(self.shape.time))?.values();
         let is_behind = |row: usize| times[row].saturating_add(gap_ms) <= self.progress.fired_ms;
         let ids = self.runs.key_ids(&self.content.keys(batch)?, times.len())?;
-        let behind =
-            BTreeSet::from_iter((0..ids.len()).filter(|row| is_behind(*row)).map(|row| ids[row] as u32));
-        let behind = Vec::from_iter(behind);
+        let behind = Vec::from_iter((0..ids.len()).filter(|row| is_behind(*row)).map(|row| ids[row] as u32));
         let keys = stored_keys(&self.runs.keys.take(&behind)?, behind.len(), self.shape.key_groups)?;
         self.store.state.load(&keys)?;
-        let keys = BTreeMap::from_iter(behind.into_iter().map(|id| id as usize).zip(keys));
-        for (id, key) in &keys {
-            for times in self.runs.take_times(*id) {
-                self.store.add(key, times, &EncodedRows::default());
-            }
-        }
+        let mut keys = keys.iter();
         let mut is_kept = vec![true; ids.len()];
-        for (row, (id, &time_ms)) in ids.iter().zip(times).enumerate() {
-            let end_ms = match keys.get(id) {
-                None => time_ms.saturating_add(gap_ms),
-                Some(key) if is_behind(row) && !self.store.has_near(key, time_ms, gap_ms) => {
-                    is_kept[row] = false;
-                    continue;
-                }
-                Some(key) => self.store.add(key, time_ms..=time_ms, &EncodedRows::default()).end_ms,
+        for (row, (&id, &time_ms)) in ids.iter().zip(times).enumerate() {
+            let own_end_ms = time_ms.saturating_add(gap_ms);
+            let end_ms = match is_behind(row).then(|| keys.next()).flatten() {
+                None => Some(own_end_ms),
+                // The session of the key's earliest run is open, so it cannot end before this row.
+                Some(_) if self.runs.first_ms(id) <= own_end_ms => Some(self.runs.first_end_ms),
+                Some(key) => self.store.end_near(key, time_ms, gap_ms),
             };
-            self.runs.first_end_ms = self.runs.first_end_ms.min(end_ms);
+            match end_ms {
+                Some(end_ms) => self.runs.expect_row(id, time_ms, end_ms),
+                None => is_kept[row] = false,
+            }
         }
         let late =
             UInt32Array::from(Vec::from_iter((0..ids.len() as u32).filter(|row| !is_kept[*row as usize])));
@@ -201,7 +196,7 @@ impl SessionWindows {
                 false => self.closed.push_back((key, session)),
             }
         }
-        self.store.add_sessions(&extended)
+        self.store.add_sessions(&mut extended)
     }
 
     /// Returns the output of the first closed sessions.
@@ -311,8 +306,12 @@ impl Operator for SessionWindows {
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {
-        self.flush(Flush::All)?;
-        Ok(Snapshot { value: Some(self.stored_value()?), ..self.store.state.snapshot()? })
+        if !std::mem::take(&mut self.checkpoints_buffer) {
+            self.flush(Flush::All)?;
+        }
+        let mut snapshot = Snapshot { value: Some(self.stored_value()?), ..self.store.state.snapshot()? };
+        self.snapshot_buffer(&mut snapshot)?;
+        Ok(snapshot)
     }
 
     fn takes_state_in_parts(&self) -> bool {

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use datafusion::error::Result;
 
 use super::{
+    buffer_table::BUFFER_TABLE,
     encoded_rows::{EncodedRows, encode},
     operator::SessionWindows,
     store::STEP_KEYS,
@@ -46,7 +47,9 @@ impl SessionWindows {
             let mut steps = (0..count)
                 .step_by(STEP_KEYS)
                 .map(|first| chunk.rows.slice(first, STEP_KEYS.min(count - first)));
-            if chunk.table == ROWS_TABLE {
+            if chunk.table == BUFFER_TABLE {
+                self.restore_buffer(&chunk.rows)?;
+            } else if chunk.table == ROWS_TABLE {
                 steps.try_for_each(|rows| self.restore_rows(&rows))?;
             } else if chunk.rows.column_by_name("last").is_some() {
                 steps.try_for_each(|rows| self.restore_bounds(&rows))?;
@@ -72,7 +75,7 @@ impl SessionWindows {
         let last = rows.column(width + 1).as_primitive::<Int64Type>();
         for (row, key) in keys.iter().enumerate() {
             self.last_ms = self.last_ms.max(last.value(row));
-            self.store.add(key, first.value(row)..=last.value(row), &EncodedRows::default());
+            self.store.add(key, first.value(row)..=last.value(row), EncodedRows::default());
         }
         self.store.state.fit_memory()
     }
@@ -92,8 +95,8 @@ impl SessionWindows {
         for (row, key) in keys.iter().enumerate().filter(|(row, _)| times.is_valid(*row)) {
             let time_ms = times.value(row);
             // The table also has rows of closed sessions.
-            if self.store.has_near(key, time_ms, 0) {
-                self.store.add(key, time_ms..=time_ms, &EncodedRows::of(encoded.value(row)));
+            if self.store.end_near(key, time_ms, 0).is_some() {
+                self.store.add(key, time_ms..=time_ms, EncodedRows::of(encoded.value(row)));
             }
         }
         self.store.state.fit_memory()

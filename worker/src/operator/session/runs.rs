@@ -2,7 +2,7 @@
 //!
 //! A run is a part of a session: successive rows of a key, each at most a gap from those before it.
 
-use std::{ops::RangeInclusive, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{array::ArrayRef, datatypes::SchemaRef};
 use datafusion::error::Result;
@@ -36,8 +36,6 @@ struct KeyRuns {
 /// The key's id and the times of a run.
 pub struct Run {
     pub key: u32,
-    /// The key's run before this one, unless its times have been [taken](Runs::take_times).
-    previous: u32,
     pub first_ms: i64,
     pub last_ms: i64,
 }
@@ -87,8 +85,8 @@ impl Runs {
             }
             newest => {
                 runs.older_last_ms = runs.older_last_ms.max(newest.map_or(i64::MIN, |run| run.last_ms));
-                let previous = std::mem::replace(&mut runs.newest, self.all.len() as u32);
-                self.all.push(Run { key: key as u32, previous, first_ms: time_ms, last_ms: time_ms });
+                runs.newest = self.all.len() as u32;
+                self.all.push(Run { key: key as u32, first_ms: time_ms, last_ms: time_ms });
             }
         }
         runs.are_separate &= runs.older_last_ms.saturating_add(self.gap_ms) < time_ms;
@@ -105,16 +103,10 @@ impl Runs {
         self.by_key[key].first_ms
     }
 
-    /// Returns the times of the key's runs that may have changed since the last call, oldest first.
-    pub fn take_times(&mut self, key: usize) -> Vec<RangeInclusive<i64>> {
-        let mut times = Vec::new();
-        let mut at = self.by_key[key].newest;
-        while let Some(run) = self.all.get_mut(at as usize) {
-            times.push(run.first_ms..=run.last_ms);
-            at = std::mem::replace(&mut run.previous, NO_RUN);
-        }
-        times.reverse();
-        times
+    /// Notes a row that is about to be added, and whose session does not end before `end_ms`.
+    pub fn expect_row(&mut self, key: usize, time_ms: i64, end_ms: i64) {
+        self.by_key[key].first_ms = self.first_ms(key).min(time_ms);
+        self.first_end_ms = self.first_end_ms.min(end_ms);
     }
 
     /// Returns the memory used, in bytes.

@@ -83,7 +83,7 @@ impl Sessions {
     pub fn add(
         &mut self,
         times: RangeInclusive<i64>,
-        rows: &EncodedRows,
+        rows: EncodedRows,
         gap_ms: i64,
         new_pages: &mut Vec<(u64, Sessions)>,
     ) -> &Session {
@@ -123,7 +123,7 @@ impl Sessions {
                 whole.move_to_pages(&mut self.last_id, new_pages);
             }
             whole.pages.extend(other.pages);
-            whole.rows.append(&other.rows);
+            whole.rows.append(other.rows);
         }
         self.open[at] = whole;
     }

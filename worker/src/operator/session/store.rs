@@ -28,13 +28,6 @@ pub struct SessionStore {
     pub fields: Fields,
 }
 
-/// What is known of a session after rows have been added.
-pub struct Added {
-    pub end_ms: i64,
-    /// Whether its rows should be merged, if they are partial aggregates.
-    pub has_grown: bool,
-}
-
 /// The decoded rows of some sessions.
 pub struct SessionRows {
     pub sessions: Vec<(StoredKey, Session)>,
@@ -44,37 +37,37 @@ pub struct SessionRows {
 }
 
 impl SessionStore {
-    /// Adds a run. Without rows, only the bounds of sessions change.
-    pub fn add(&mut self, key: &StoredKey, times: RangeInclusive<i64>, rows: &EncodedRows) -> Added {
+    /// Adds a run. Returns whether its session's rows should be merged, if they are partial aggregates.
+    pub fn add(&mut self, key: &StoredKey, times: RangeInclusive<i64>, rows: EncodedRows) -> bool {
         let mut new_pages = Vec::new();
-        let added = self.state.update(key.clone(), |_, sessions, timers| {
-            let session = sessions.add(times, rows, self.gap_ms, &mut new_pages);
-            let added =
-                Added { end_ms: session.last_ms.saturating_add(self.gap_ms), has_grown: has_grown(session) };
+        let should_merge = self.state.update(key.clone(), |_, sessions, timers| {
+            let should_merge = has_grown(sessions.add(times, rows, self.gap_ms, &mut new_pages));
             set_timer(timers, sessions, self.gap_ms);
-            added
+            should_merge
         });
         for (id, page) in new_pages {
             self.state.update(page_key(key, id), |_, value, _| *value = page);
         }
-        added
+        should_merge
     }
 
-    /// Loads the keys of sessions that have no pages, and adds the sessions.
-    pub fn add_sessions(&mut self, sessions: &[(StoredKey, Session)]) -> Result<()> {
-        for sessions in sessions.chunks(STEP_KEYS) {
+    /// Loads the keys of sessions that have no pages, and moves their rows to the state.
+    pub fn add_sessions(&mut self, sessions: &mut [(StoredKey, Session)]) -> Result<()> {
+        for sessions in sessions.chunks_mut(STEP_KEYS) {
             self.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
             for (key, session) in sessions {
-                self.add(key, session.first_ms..=session.last_ms, &session.rows);
+                self.add(key, session.first_ms..=session.last_ms, std::mem::take(&mut session.rows));
             }
             self.state.fit_memory()?;
         }
         Ok(())
     }
 
-    /// Returns whether the key has a session [near](Sessions::near) `time_ms`.
-    pub fn has_near(&mut self, key: &StoredKey, time_ms: i64, distance_ms: i64) -> bool {
-        self.state.update(key.clone(), |_, sessions, _| sessions.near(time_ms, distance_ms).is_some())
+    /// Returns the end of the key's first session [near](Sessions::near) `time_ms`.
+    pub fn end_near(&mut self, key: &StoredKey, time_ms: i64, distance_ms: i64) -> Option<i64> {
+        self.state.update(key.clone(), |_, sessions, _| {
+            Some(sessions.near(time_ms, distance_ms)?.last_ms.saturating_add(self.gap_ms))
+        })
     }
 
     /// Takes the rows of the session that encloses `time_ms`, if they should be merged.
@@ -106,7 +99,7 @@ impl SessionStore {
     /// Removes about `bytes` of rows from the front of `detached`, and deletes their pages. If `splits`, the
     /// rows may end within a session.
     pub fn read(&mut self, detached: &mut Detached, mut bytes: usize, splits: bool) -> Result<SessionRows> {
-        let mut sessions = Vec::new();
+        let mut sessions = Vec::with_capacity(detached.len().min(STEP_KEYS));
         while bytes > 0
             && let Some((key, mut session)) = detached.pop_front()
         {

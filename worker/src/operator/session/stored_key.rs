@@ -22,7 +22,7 @@ use crate::state::{
 /// The encoded `PARTITION BY` values. A page's key has its id after them.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoredKey {
-    group: KeyGroup,
+    pub group: KeyGroup,
     bytes: SmallVec<[u8; 16]>,
 }
 

@@ -31,7 +31,7 @@ use crate::{
     watermark::Watermark,
 };
 
-const GAP_MS: i64 = 10;
+pub(super) const GAP_MS: i64 = 10;
 
 /// A key, a value and an event time.
 type Row = [i64; 3];
@@ -60,7 +60,7 @@ fn aggregate(disk: Option<&LocalDisk>) -> Any {
     operator(Content::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, columns.to_vec(), disk)
 }
 
-fn operator(
+pub(super) fn operator(
     content: Content,
     output: Vec<OutputColumn>,
     fields: Vec<Field>,
@@ -82,11 +82,11 @@ fn assign(disk: Option<&LocalDisk>) -> Any {
     operator(Content::rows(rows, vec![0]), output, fields, disk)
 }
 
-fn input(rows: &[Row]) -> Input {
+pub(super) fn input(rows: &[Row]) -> Input {
     Input::Rows(Side::Left, batch(&schema(&["k", "v"], "t"), rows))
 }
 
-fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
+pub(super) fn key_group_of(_: Side, rows: &RecordBatch, row: usize) -> u16 {
     key_groups(&[rows.column(0).slice(row, 1)], 1, KEY_GROUPS).unwrap()[0]
 }
 
@@ -159,6 +159,11 @@ fn sessions_of_one_row_do_not_enter_keyed_state() {
             .process_batch(batch(&rows, &[[time % 15, 1, time]]), &mut Next::new(&mut [], &mut out))
             .unwrap();
         sessions.handle_watermark(Watermark(time), &mut Next::new(&mut [], &mut out)).unwrap();
+        if time % 25 == 24 {
+            let stored: usize =
+                sessions.snapshot().unwrap().chunks.iter().map(|chunk| chunk.rows.num_rows()).sum();
+            assert_eq!(stored, GAP_MS as usize);
+        }
         assert_eq!(sessions.store.state.key_count(), 0);
     }
     assert_eq!(rows_of(&out).len(), 90);
@@ -220,7 +225,8 @@ fn the_tables_of_earlier_releases_are_restored() {
 
 #[test]
 fn state_of_other_types_is_refused() {
-    let (Any::One(mut before), Any::One(mut after)) = (aggregate(None), assign(None)) else { unreachable!() };
+    let Any::One(mut before) = aggregate(None) else { unreachable!() };
+    let Any::One(mut after) = assign(None) else { unreachable!() };
     let values = Vec::from_iter(before.snapshot().unwrap().value);
     let error = after.restore(Restored { values, ..Restored::default() }).unwrap_err();
     assert!(error.to_string().contains("the query was changed"), "{error}");
@@ -253,29 +259,6 @@ fn inputs(rows: &[Row], size: usize) -> Vec<Input> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-
-    #[test]
-    fn late_rows_agree_with_a_model(
-        batches in prop::collection::vec(prop::collection::vec((0i64..4, -18i64..14), 1..4), 1..40)
-    ) {
-        let mut inputs = Vec::new();
-        // The key, start, end, sum and count of each session.
-        let mut open = Vec::<[i64; 5]>::new();
-        let mut closed = Vec::new();
-        for (now_ms, rows) in (0..).step_by(4).zip(batches) {
-            let rows = Vec::from_iter(rows.into_iter().map(|(key, time)| [key, time, now_ms + time]));
-            inputs.extend([Input::Watermark(now_ms), input(&rows)]);
-            closed.extend(open.extract_if(.., |session| session[2] <= now_ms));
-            for [key, value, time] in rows {
-                let own = [key, time, time + GAP_MS, value, 1];
-                let joined = open.extract_if(.., |other| other[0] == key && other[1] <= own[2] && time <= other[2]);
-                let session = joined.fold(own, |a, b| [key, a[1].min(b[1]), a[2].max(b[2]), a[3] + b[3], a[4] + b[4]]);
-                open.extend((session[2] > now_ms).then_some(session));
-            }
-        }
-        let expected = Vec::from_iter(closed.iter().chain(&open).map(|session| &session[..]));
-        prop_assert_eq!(run(aggregate, &inputs), some(&expected));
-    }
 
     #[test]
     fn batches_watermarks_and_barriers_change_nothing(

@@ -118,6 +118,9 @@ pub fn rows_of(elements: &[Element]) -> Vec<Vec<Option<i64>>> {
         for row in 0..batch.num_rows() {
             let value = |column: &Arc<dyn arrow::array::Array>| match column.data_type() {
                 _ if column.is_null(row) => None,
+                DataType::List(_) => {
+                    Some(list_hash(column.as_list::<i32>().value(row).as_primitive::<Int64Type>().values()))
+                }
                 DataType::Int64 => Some(column.as_primitive::<Int64Type>().value(row)),
                 _ => Some(column.as_primitive::<TimestampMillisecondType>().value(row)),
             };
@@ -126,6 +129,11 @@ pub fn rows_of(elements: &[Element]) -> Vec<Vec<Option<i64>>> {
     }
     rows.sort();
     rows
+}
+
+/// Returns the number that stands for a list in [`rows_of`]. It depends on the order of the values.
+pub fn list_hash(values: &[i64]) -> i64 {
+    values.iter().fold(1, |hash: i64, value| hash.wrapping_mul(1_001).wrapping_add(*value))
 }
 
 /// An operator with one or two inputs.
@@ -178,7 +186,7 @@ impl Any {
         }
     }
 
-    fn snapshot(&mut self) -> Snapshot {
+    pub fn snapshot(&mut self) -> Snapshot {
         match self {
             Any::One(operator) => operator.snapshot(),
             Any::Two(operator) => operator.snapshot(),
@@ -282,7 +290,8 @@ pub fn run_restored(
     (0..=inputs.len()).map(from).collect()
 }
 
-fn feed(operator: &mut Any, input: &Input) -> Vec<Element> {
+/// Processes one element and returns the output.
+pub fn feed(operator: &mut Any, input: &Input) -> Vec<Element> {
     match input {
         Input::Rows(side, batch) => operator.rows(*side, batch.clone()),
         Input::Watermark(ms) => operator.watermark(Watermark(*ms)),
