@@ -76,7 +76,7 @@ fn find_source(subtask: &mut Subtask, graph: &Adjacency, source: &VertexId) -> R
 
 /// What one subtask or all did in a step, and what is left.
 #[derive(Default)]
-struct Step {
+struct StepSummary {
     visits: f64,
     repeated_visits: f64,
     farthest_visited: f64,
@@ -84,7 +84,7 @@ struct Step {
     nearest_pending: f64,
 }
 
-impl Step {
+impl StepSummary {
     fn encode(&self) -> [u64; 5] {
         [self.visits, self.repeated_visits, self.farthest_visited, self.pending, self.nearest_pending]
             .map(f64::to_bits)
@@ -118,7 +118,7 @@ struct Search<'a> {
     graph: &'a mut Adjacency,
     max_distance: f64,
     distances: Vec<f64>,
-    mirrors: Vec<Mirror>,
+    mirrors: Vec<MirrorState>,
     /// One for all chunks if they are in memory. Otherwise one for each, so that a step reads a chunk once.
     queues: Vec<DistanceQueue>,
     /// The entries of all queues.
@@ -127,7 +127,7 @@ struct Search<'a> {
     outgoing: Vec<u32>,
 }
 
-enum Mirror {
+enum MirrorState {
     Own { chunk: u8, is_visited: bool },
     Remote { is_outgoing: bool },
 }
@@ -135,8 +135,8 @@ enum Mirror {
 impl<'a> Search<'a> {
     fn new(graph: &'a mut Adjacency, max_distance: f64) -> Self {
         let mirrors = graph.mirrors.vertices.iter().map(|vertex| match graph.chunk_of(*vertex) {
-            Some(chunk) => Mirror::Own { chunk: chunk as u8, is_visited: false },
-            None => Mirror::Remote { is_outgoing: false },
+            Some(chunk) => MirrorState::Own { chunk: chunk as u8, is_visited: false },
+            None => MirrorState::Remote { is_outgoing: false },
         });
         Self {
             max_distance,
@@ -159,7 +159,7 @@ impl<'a> Search<'a> {
         let mut visits = 0.0;
         for number in 0u64.. {
             let limit = if has_limit { f64::MAX.min(start + delta) } else { f64::MAX };
-            let mut step = Step::default();
+            let mut step = StepSummary::default();
             (0..self.queues.len()).try_for_each(|queue| self.visit(queue, limit, &mut step))?;
             let step = self.send_to_owners(subtask, step)?;
             delta = step.next_delta(start, delta);
@@ -190,12 +190,12 @@ impl<'a> Search<'a> {
     fn lower(&mut self, position: usize, distance: f64) {
         self.distances[position] = distance;
         match &mut self.mirrors[position] {
-            Mirror::Remote { is_outgoing: true } => {}
-            Mirror::Remote { is_outgoing } => {
+            MirrorState::Remote { is_outgoing: true } => {}
+            MirrorState::Remote { is_outgoing } => {
                 *is_outgoing = true;
                 self.outgoing.push(position as u32);
             }
-            Mirror::Own { chunk, .. } => {
+            MirrorState::Own { chunk, .. } => {
                 let queue = usize::from(*chunk).min(self.queues.len() - 1);
                 self.queues[queue].push(position, distance);
                 self.queued += 1;
@@ -209,13 +209,13 @@ impl<'a> Search<'a> {
     }
 
     /// Runs Dijkstra's algorithm on the vertices of one queue, up to the distance `limit`.
-    fn visit(&mut self, queue: usize, limit: f64, step: &mut Step) -> Result<()> {
+    fn visit(&mut self, queue: usize, limit: f64, step: &mut StepSummary) -> Result<()> {
         let mut chunks = [const { None }; CHUNKS];
         for _ in 0..VISITS_PER_QUEUE_MAX {
             let Some((position, distance)) = self.queues[queue].pop(limit) else { break };
             self.queued -= 1;
             if distance == self.distances[position]
-                && let Mirror::Own { chunk, is_visited } = &mut self.mirrors[position]
+                && let MirrorState::Own { chunk, is_visited } = &mut self.mirrors[position]
             {
                 step.visits += 1.0;
                 step.repeated_visits += f64::from(mem::replace(is_visited, true));
@@ -233,19 +233,19 @@ impl<'a> Search<'a> {
     }
 
     /// Collective: sends the lowered distances of mirrors to their owners. Returns the step of all subtasks.
-    fn send_to_owners(&mut self, subtask: &mut Subtask, mut own: Step) -> Result<Step> {
+    fn send_to_owners(&mut self, subtask: &mut Subtask, mut own: StepSummary) -> Result<StepSummary> {
         let sent = self.outgoing.iter().map(|position| self.distances[*position as usize]);
         own.pending = (self.queued + sent.len()) as f64;
         own.nearest_pending =
             self.queues.iter().map(DistanceQueue::nearest).chain(sent).fold(f64::INFINITY, f64::min);
         let mut messages = vec![own.encode().to_vec(); subtask.parallelism()];
         for position in self.outgoing.drain(..).map(|position| position as usize) {
-            self.mirrors[position] = Mirror::Remote { is_outgoing: false };
+            self.mirrors[position] = MirrorState::Remote { is_outgoing: false };
             let vertex = self.graph.mirrors.vertices[position];
             messages[self.graph.owners.index_of(vertex)]
                 .extend([u64::from(vertex), self.distances[position].to_bits()]);
         }
-        let mut all = Step { nearest_pending: f64::INFINITY, ..Step::default() };
+        let mut all = StepSummary { nearest_pending: f64::INFINITY, ..StepSummary::default() };
         for message in exchange(subtask, messages)? {
             for [vertex, bits] in all.merge(&message).as_chunks().0 {
                 self.offer(self.graph.mirrors.position(*vertex as u32) as usize, f64::from_bits(*bits));

@@ -22,7 +22,7 @@ const TOO_LARGE: &str = "a block decompresses to more than 2 GB; write the file 
 const CORRUPT: &str = "a compressed block is corrupt";
 
 /// The batches of some whole blocks.
-pub struct Blocks {
+pub struct BlockReader {
     reader: Arc<RowReader>,
     header: Header,
     batch_rows: usize,
@@ -35,7 +35,7 @@ pub struct Blocks {
     pub(super) block_bytes_max: usize,
 }
 
-impl Blocks {
+impl BlockReader {
     pub fn new(reader: Arc<RowReader>, header: Header, stored: Bytes, batch_rows: usize) -> Self {
         Self {
             reader,

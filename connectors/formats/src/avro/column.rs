@@ -30,7 +30,7 @@ pub enum Precision {
 }
 
 /// The values of a column or of a nested field. Its type decides which of the buffers are used.
-pub struct Column {
+pub struct ColumnBuilder {
     /// Such as `address.city`. It is empty for the row itself.
     pub path: String,
     pub field: FieldRef,
@@ -43,10 +43,10 @@ pub struct Column {
     /// Where each string ends in `bytes`, or each array or map in `children`.
     offsets: Vec<i32>,
     /// The fields of a row, the element of an array, or the key and the value of a map.
-    pub children: Vec<Column>,
+    pub children: Vec<ColumnBuilder>,
 }
 
-impl Column {
+impl ColumnBuilder {
     /// Creates an empty column with room for `rows` values.
     pub fn new(field: &FieldRef, path: String, rows: usize) -> Self {
         let child = |child: &FieldRef| match field.data_type() {
@@ -110,7 +110,8 @@ impl Column {
     pub fn finish(mut self, precision: Precision) -> Result<ArrayRef, String> {
         let children = std::mem::take(&mut self.children).into_iter().map(|child| child.finish(precision));
         let children = children.collect::<Result<_, _>>()?;
-        let (path, field) = (std::mem::take(&mut self.path), Arc::clone(&self.field));
+        let path = std::mem::take(&mut self.path);
+        let field = Arc::clone(&self.field);
         self.array(children, precision).map_err(|_| match field.data_type() {
             DataType::Utf8View => format!("its value for column `{path}` is not UTF-8"),
             other => format!("its value for column `{path}` does not fit {}", type_text(other)),
@@ -123,8 +124,10 @@ impl Column {
         self.floats.shrink_to_fit();
         self.decimals.shrink_to_fit();
         self.offsets.shrink_to_fit();
-        let (length, nulls) = (self.nulls.len(), self.nulls.finish());
-        let (data_type, offsets) = (self.field.data_type(), OffsetBuffer::new(self.offsets.into()));
+        let length = self.nulls.len();
+        let nulls = self.nulls.finish();
+        let data_type = self.field.data_type();
+        let offsets = OffsetBuffer::new(self.offsets.into());
         let array: ArrayRef = match data_type {
             DataType::Struct(fields) => {
                 Arc::new(StructArray::try_new_with_length(fields.clone(), arrays, nulls, length)?)

@@ -40,7 +40,7 @@ use futures::{
 use memchr::memmem;
 use thalweg_connector_core::error::{Cause, Error, Result};
 
-use self::{blocks::Blocks, header::Header, rows::RowReader, selection::FieldSelection};
+use self::{blocks::BlockReader, header::Header, rows::RowReader, selection::FieldSelection};
 pub use self::{calendar::Calendar, write::AvroEncoder};
 use crate::{
     blocks::{CHUNK_BYTES, HEAD_BYTES, TextRange},
@@ -106,7 +106,7 @@ pub(crate) fn read_chunks(
                 let batches: Box<dyn Iterator<Item = Result<RecordBatch>> + Send> = match reader {
                     Some(reader) => {
                         let mut blocks =
-                            Some(Blocks::new(reader, container.header.clone(), blocks, batch_size));
+                            Some(BlockReader::new(reader, container.header.clone(), blocks, batch_size));
                         Box::new(std::iter::from_fn(move || {
                             let batch = blocks.as_mut()?.next_batch().inspect_err(|_| blocks = None);
                             batch.map_err(|reason| corrupt(&url, reason.into())).transpose()

@@ -2,17 +2,17 @@
 
 use super::{
     binary::{take_array, take_items, take_long},
-    column::Column,
+    column::ColumnBuilder,
     datum::{skip, take_choice, take_sized},
     rescale::Rescale,
     schema::{Schema, Type, TypeId},
-    shortcut::{Action, Shortcut},
+    shortcut::{Shortcut, ShortcutAction},
 };
 use crate::schema::type_text;
 
 /// How to read one value into a column.
 #[derive(Debug)]
-pub enum Plan {
+pub enum ReadPlan {
     Null,
     Boolean,
     Integer(Rescale),
@@ -30,10 +30,10 @@ pub enum Plan {
         factor: i128,
     },
     Enum(Vec<String>),
-    Array(Box<Plan>),
-    Map(Box<Plan>),
+    Array(Box<ReadPlan>),
+    Map(Box<ReadPlan>),
     /// A branch that does not fit the column is an error only in the records that use it.
-    Union(Vec<Result<Plan, String>>),
+    Union(Vec<Result<ReadPlan, String>>),
     Record {
         written: Vec<(Shortcut, FieldPlan)>,
         defaults: Vec<FieldDefault>,
@@ -44,14 +44,14 @@ pub enum Plan {
 #[derive(Debug)]
 pub enum FieldPlan {
     Skip(TypeId),
-    Read { child: usize, plan: Plan },
+    Read { child: usize, plan: ReadPlan },
 }
 
 /// Fills a field that the writer lacks, by reading its encoded default.
 #[derive(Debug)]
 pub struct FieldDefault {
     pub(super) child: usize,
-    pub(super) plan: Plan,
+    pub(super) plan: ReadPlan,
     pub(super) encoded: Vec<u8>,
 }
 
@@ -68,45 +68,50 @@ impl FieldPlan {
         };
         let Self::Read { child, plan } = self else {
             let action = match writer.without_null(id) {
-                Type::Boolean => Action::SkipFixed(1),
-                Type::Float => Action::SkipFixed(4),
-                Type::Double => Action::SkipFixed(8),
+                Type::Boolean => ShortcutAction::SkipFixed(1),
+                Type::Float => ShortcutAction::SkipFixed(4),
+                Type::Double => ShortcutAction::SkipFixed(8),
                 Type::Int
                 | Type::Long
                 | Type::Date
                 | Type::Time(_)
                 | Type::Timestamp { .. }
-                | Type::Enum(_) => Action::SkipLong,
-                Type::String => Action::SkipBytes,
+                | Type::Enum(_) => ShortcutAction::SkipLong,
+                Type::String => ShortcutAction::SkipBytes,
                 Type::Bytes(size) | Type::Decimal { size, .. } => {
-                    size.map_or(Action::SkipBytes, Action::SkipFixed)
+                    size.map_or(ShortcutAction::SkipBytes, ShortcutAction::SkipFixed)
                 }
-                _ => Action::None,
+                _ => ShortcutAction::None,
             };
             return Shortcut::new(branch, action, None);
         };
         let plan = match (plan, branch) {
-            (Plan::Union(plans), Some(branch)) => match (&plans[branch], &plans[1 - branch]) {
+            (ReadPlan::Union(plans), Some(branch)) => match (&plans[branch], &plans[1 - branch]) {
                 (Ok(value), Ok(_)) => value,
                 _ => return Shortcut::NONE,
             },
             _ => plan,
         };
         let action = match plan {
-            Plan::Integer(Rescale::NONE) => Action::Long,
-            Plan::Double => Action::Double,
-            Plan::Bytes { size: None } => Action::Bytes,
-            Plan::Decimal { size, factor: 1 } => Action::Decimal(*size),
-            _ => Action::None,
+            ReadPlan::Integer(Rescale::NONE) => ShortcutAction::Long,
+            ReadPlan::Double => ShortcutAction::Double,
+            ReadPlan::Bytes { size: None } => ShortcutAction::Bytes,
+            ReadPlan::Decimal { size, factor: 1 } => ShortcutAction::Decimal(*size),
+            _ => ShortcutAction::None,
         };
         Shortcut::new(branch, action, Some(*child))
     }
 }
 
-impl Plan {
+impl ReadPlan {
     /// Removes one value from `input` and appends it to `column`.
-    pub fn read(&self, input: &mut &[u8], column: &mut Column, schemas: Schemas<'_>) -> Result<(), String> {
-        let overflow = |column: &Column| {
+    pub fn read(
+        &self,
+        input: &mut &[u8],
+        column: &mut ColumnBuilder,
+        schemas: SchemaPair<'_>,
+    ) -> Result<(), String> {
+        let overflow = |column: &ColumnBuilder| {
             format!(
                 "its value for column `{}` does not fit {}",
                 column.path,
@@ -114,51 +119,51 @@ impl Plan {
             )
         };
         match self {
-            Plan::Null => {
+            ReadPlan::Null => {
                 column.push_null();
                 return Ok(());
             }
-            Plan::Union(branches) => {
+            ReadPlan::Union(branches) => {
                 return take_choice(input, branches)?
                     .as_ref()
                     .map_err(String::clone)?
                     .read(input, column, schemas);
             }
-            Plan::Boolean => column.integers.push(take_array::<1>(input)?[0].into()),
-            Plan::Integer(rescale) => {
+            ReadPlan::Boolean => column.integers.push(take_array::<1>(input)?[0].into()),
+            ReadPlan::Integer(rescale) => {
                 let value = rescale.apply(take_long(input)?).ok_or_else(|| overflow(column))?;
                 column.integers.push(value);
             }
-            Plan::IntegerAsFloat => column.floats.push(take_long(input)? as f64),
-            Plan::IntegerAsDecimal { factor } => {
+            ReadPlan::IntegerAsFloat => column.floats.push(take_long(input)? as f64),
+            ReadPlan::IntegerAsDecimal { factor } => {
                 let value =
                     i128::from(take_long(input)?).checked_mul(*factor).ok_or_else(|| overflow(column))?;
                 column.decimals.push(value);
             }
-            Plan::Float => column.floats.push(f32::from_le_bytes(take_array(input)?).into()),
-            Plan::Double => column.floats.push(f64::from_le_bytes(take_array(input)?)),
-            Plan::Bytes { size } => column.push_bytes(take_sized(input, *size)?)?,
-            Plan::Decimal { size, factor } => {
+            ReadPlan::Float => column.floats.push(f32::from_le_bytes(take_array(input)?).into()),
+            ReadPlan::Double => column.floats.push(f64::from_le_bytes(take_array(input)?)),
+            ReadPlan::Bytes { size } => column.push_bytes(take_sized(input, *size)?)?,
+            ReadPlan::Decimal { size, factor } => {
                 let value = unscaled(take_sized(input, *size)?).and_then(|value| value.checked_mul(*factor));
                 let value = value.ok_or_else(|| overflow(column))?;
                 column.decimals.push(value);
             }
-            Plan::Enum(symbols) => column.push_bytes(take_choice(input, symbols)?.as_bytes())?,
-            Plan::Array(item) => {
+            ReadPlan::Enum(symbols) => column.push_bytes(take_choice(input, symbols)?.as_bytes())?,
+            ReadPlan::Array(item) => {
                 take_items(input, |input| item.read(input, &mut column.children[0], schemas))?;
                 column.end_items()?;
             }
-            Plan::Map(value) => {
+            ReadPlan::Map(value) => {
                 take_items(input, |input| {
-                    Plan::Bytes { size: None }.read(input, &mut column.children[0], schemas)?;
+                    ReadPlan::Bytes { size: None }.read(input, &mut column.children[0], schemas)?;
                     value.read(input, &mut column.children[1], schemas)
                 })?;
                 column.end_items()?;
             }
-            Plan::Record { written, defaults } => {
+            ReadPlan::Record { written, defaults } => {
                 read_fields(written, input, &mut column.children, schemas)?;
                 for FieldDefault { child, plan, encoded } in defaults {
-                    let schemas = Schemas { writer: schemas.reader, ..schemas };
+                    let schemas = SchemaPair { writer: schemas.reader, ..schemas };
                     plan.read(&mut &encoded[..], &mut column.children[*child], schemas)?;
                 }
             }
@@ -172,8 +177,8 @@ impl Plan {
 fn read_fields(
     fields: &[(Shortcut, FieldPlan)],
     input: &mut &[u8],
-    columns: &mut [Column],
-    schemas: Schemas<'_>,
+    columns: &mut [ColumnBuilder],
+    schemas: SchemaPair<'_>,
 ) -> Result<(), String> {
     // Unlike `input`, a local stays in registers.
     let mut rest = *input;
@@ -195,7 +200,7 @@ fn read_fields(
 
 /// The schemas to which a plan refers for the fields that it skips.
 #[derive(Clone, Copy)]
-pub struct Schemas<'a> {
+pub struct SchemaPair<'a> {
     pub writer: &'a Schema,
     /// The schema in which defaults are encoded.
     pub reader: &'a Schema,

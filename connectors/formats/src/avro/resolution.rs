@@ -5,7 +5,7 @@ use arrow::datatypes::{DataType, Field, Fields};
 use super::{
     column::DURATION_BYTES,
     datum::encode_default,
-    plan::{FieldDefault, FieldPlan, Plan},
+    plan::{FieldDefault, FieldPlan, ReadPlan},
     rescale::Rescale,
     schema::{RecordField, Schema, Type, TypeId, field_path},
 };
@@ -14,7 +14,7 @@ use crate::schema::{children, listed, match_fields, type_text};
 /// The type that the option `schema` gives a column. It adds defaults and aliases.
 pub type ReaderType<'a> = Option<(&'a Schema, TypeId)>;
 
-impl Plan {
+impl ReadPlan {
     /// Plans to read the writer's type `id` into `field`, which is named `path` in errors.
     pub fn new(
         writer: &Schema,
@@ -36,7 +36,7 @@ impl Plan {
         };
         let factor = |digits: i8| 10_i128.pow(digits.unsigned_abs().into());
         Ok(match (&writer[id], field.data_type()) {
-            (Type::Null, column) if field.is_nullable() || column.is_null() => Plan::Null,
+            (Type::Null, column) if field.is_nullable() || column.is_null() => ReadPlan::Null,
             (Type::Null, _) if path.is_empty() => return Err("it is null instead of a record".to_owned()),
             (Type::Null, _) => return Err(format!("it has null for column `{path}`, which is NOT NULL")),
             (Type::Union(branches), _) => {
@@ -48,41 +48,42 @@ impl Plan {
                 {
                     return Err(reason.clone());
                 }
-                Plan::Union(plans)
+                ReadPlan::Union(plans)
             }
-            (Type::Boolean, Boolean) => Plan::Boolean,
+            (Type::Boolean, Boolean) => ReadPlan::Boolean,
             (
                 Type::Int | Type::Long | Type::Date | Type::Time(_) | Type::Timestamp { .. },
                 Int8 | Int16 | Int32 | Int64,
             )
             | (Type::Int | Type::Date, Date32)
             | (Type::Int | Type::Long, Time32(_) | Time64(_))
-            | (Type::Long, Timestamp(..)) => Plan::Integer(Rescale::NONE),
+            | (Type::Long, Timestamp(..)) => ReadPlan::Integer(Rescale::NONE),
             (Type::Time(from), Time32(to) | Time64(to))
             | (Type::Timestamp { unit: from, .. }, Timestamp(to, _)) => {
-                Plan::Integer(Rescale::between(*from, *to))
+                ReadPlan::Integer(Rescale::between(*from, *to))
             }
-            (Type::Int | Type::Long, Float32 | Float64) => Plan::IntegerAsFloat,
+            (Type::Int | Type::Long, Float32 | Float64) => ReadPlan::IntegerAsFloat,
             (Type::Int | Type::Long, Decimal128(_, scale)) => {
-                Plan::IntegerAsDecimal { factor: factor(*scale) }
+                ReadPlan::IntegerAsDecimal { factor: factor(*scale) }
             }
-            (Type::Float, Float32 | Float64) => Plan::Float,
-            (Type::Double, Float64) => Plan::Double,
-            (Type::String, Utf8View | Binary) => Plan::Bytes { size: None },
+            (Type::Float, Float32 | Float64) => ReadPlan::Float,
+            (Type::Double, Float64) => ReadPlan::Double,
+            (Type::String, Utf8View | Binary) => ReadPlan::Bytes { size: None },
             (Type::Bytes(size), Utf8View | Binary | DataType::FixedSizeBinary(_))
             | (Type::Bytes(size @ Some(DURATION_BYTES)), DataType::Interval(_))
-            | (Type::Decimal { size, .. }, Binary) => Plan::Bytes { size: *size },
+            | (Type::Decimal { size, .. }, Binary) => ReadPlan::Bytes { size: *size },
             (Type::Decimal { size, scale: from, .. }, Decimal128(_, to)) if *from <= to.unsigned_abs() => {
-                Plan::Decimal { size: *size, factor: factor(to - *from as i8) }
+                ReadPlan::Decimal { size: *size, factor: factor(to - *from as i8) }
             }
-            (Type::Enum(symbols), Utf8View) => Plan::Enum(symbols.clone()),
-            (Type::Array(id), List(item)) => Plan::Array(item_plan(*id, item)?),
+            (Type::Enum(symbols), Utf8View) => ReadPlan::Enum(symbols.clone()),
+            (Type::Array(id), List(item)) => ReadPlan::Array(item_plan(*id, item)?),
             (Type::Map(id), map @ Map(..)) if *children(map)[0].data_type() == Utf8View => {
-                Plan::Map(item_plan(*id, &children(map)[1])?)
+                ReadPlan::Map(item_plan(*id, &children(map)[1])?)
             }
             (Type::Record(written), Struct(fields)) => Self::record(writer, written, fields, path, reader)?,
             (written, column) => {
-                let (written, column) = (written.name(), type_text(column));
+                let written = written.name();
+                let column = type_text(column);
                 return Err(format!(
                     "field `{path}` has the type `{written}`, which cannot be read as {column}"
                 ));
@@ -102,7 +103,8 @@ impl Plan {
         let mut defaults = Vec::new();
         let matches = positions(written, fields, reader).into_iter().zip(by_name(declared, fields));
         for (child, (field, (position, own))) in fields.iter().zip(matches).enumerate() {
-            let (path, own) = (field_path(path, field.name()), own.map(|own| &declared[own]));
+            let path = field_path(path, field.name());
+            let own = own.map(|own| &declared[own]);
             let reader = reader.zip(own).map(|((schema, _), own)| (schema, own.type_id));
             if let Some(position) = position {
                 let plan = Self::new(writer, written[position].type_id, field, &path, reader)?;
@@ -115,7 +117,7 @@ impl Plan {
                 (Some((schema, id)), Some(encoded)) => {
                     FieldDefault { child, plan: Self::new(schema, id, field, &path, None)?, encoded }
                 }
-                _ if field.is_nullable() => FieldDefault { child, plan: Plan::Null, encoded: Vec::new() },
+                _ if field.is_nullable() => FieldDefault { child, plan: ReadPlan::Null, encoded: Vec::new() },
                 _ => {
                     return Err(format!(
                         "there is no field `{path}`, whose column is NOT NULL and has no default"
@@ -125,7 +127,7 @@ impl Plan {
         }
         let written =
             plans.into_iter().zip(written).map(|(plan, field)| (plan.shortcut(writer, field.type_id), plan));
-        Ok(Plan::Record { written: written.collect(), defaults })
+        Ok(ReadPlan::Record { written: written.collect(), defaults })
     }
 }
 

@@ -8,8 +8,8 @@ use arrow::{
 };
 
 use super::{
-    column::{Column, Precision},
-    plan::{Plan, Schemas},
+    column::{ColumnBuilder, Precision},
+    plan::{ReadPlan, SchemaPair},
     schema::Schema,
 };
 use crate::schema::map_leaves;
@@ -17,7 +17,7 @@ use crate::schema::map_leaves;
 /// Reads some fields of a record, and skips the others.
 pub struct RowReader {
     schema: Schema,
-    plan: Plan,
+    plan: ReadPlan,
     row: FieldRef,
 }
 
@@ -36,21 +36,21 @@ impl RowReader {
         });
         let fields = fields.collect::<Option<Fields>>().ok_or("the record has no fields")?;
         let row = Arc::new(Field::new_struct("", fields, false));
-        Ok(Self { plan: Plan::new(&schema, schema.root, &row, "", None)?, schema, row })
+        Ok(Self { plan: ReadPlan::new(&schema, schema.root, &row, "", None)?, schema, row })
     }
 
     /// Starts a batch with room for `rows`.
-    pub fn start(&self, rows: usize) -> Column {
-        Column::new(&self.row, String::new(), rows)
+    pub fn start(&self, rows: usize) -> ColumnBuilder {
+        ColumnBuilder::new(&self.row, String::new(), rows)
     }
 
     /// Removes one datum from `input`.
     #[inline]
-    pub fn read(&self, input: &mut &[u8], rows: &mut Column) -> Result<(), String> {
-        self.plan.read(input, rows, Schemas { writer: &self.schema, reader: &self.schema })
+    pub fn read(&self, input: &mut &[u8], rows: &mut ColumnBuilder) -> Result<(), String> {
+        self.plan.read(input, rows, SchemaPair { writer: &self.schema, reader: &self.schema })
     }
 
-    pub fn finish(rows: Column) -> Result<RecordBatch, String> {
+    pub fn finish(rows: ColumnBuilder) -> Result<RecordBatch, String> {
         Ok(rows.finish(Precision::Trusted)?.as_struct().into())
     }
 }

@@ -1,12 +1,12 @@
 //! Reads or skips the usual fields of a record without a call, and numbers without a loop over their bytes.
 
-use super::column::Column;
+use super::column::ColumnBuilder;
 use crate::varint;
 
 /// What to do with a value that is not null.
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
-pub enum Action {
+pub enum ShortcutAction {
     None,
     SkipLong,
     SkipBytes,
@@ -23,21 +23,21 @@ pub enum Action {
 pub struct Shortcut {
     /// In a union with null, the encoded branch of the other type: 0 or 2.
     branch: Option<u8>,
-    action: Action,
+    action: ShortcutAction,
     /// Beyond the columns if the field is skipped.
     column: usize,
 }
 
 impl Shortcut {
-    pub(super) const NONE: Self = Self { branch: None, action: Action::None, column: usize::MAX };
+    pub(super) const NONE: Self = Self { branch: None, action: ShortcutAction::None, column: usize::MAX };
 
-    pub(super) fn new(branch: Option<usize>, action: Action, column: Option<usize>) -> Self {
+    pub(super) fn new(branch: Option<usize>, action: ShortcutAction, column: Option<usize>) -> Self {
         Self { branch: branch.map(|branch| 2 * branch as u8), action, column: column.unwrap_or(usize::MAX) }
     }
 
     /// Returns what follows the field, or `None` if the plan must read it.
     #[inline(always)]
-    pub(super) fn read<'a>(&self, mut input: &'a [u8], columns: &mut [Column]) -> Option<&'a [u8]> {
+    pub(super) fn read<'a>(&self, mut input: &'a [u8], columns: &mut [ColumnBuilder]) -> Option<&'a [u8]> {
         if let Some(branch) = self.branch {
             match *input.split_off_first()? ^ branch {
                 0 => {}
@@ -51,20 +51,22 @@ impl Shortcut {
             }
         }
         match self.action {
-            Action::None => return None,
-            Action::SkipLong => return take_long(&mut input).map(|_| input),
-            Action::SkipBytes => return take_length(&mut input).and_then(|length| input.get(length..)),
-            Action::SkipFixed(size) => return input.get(size..),
-            Action::Long => columns[self.column].integers.push(take_long(&mut input)?),
-            Action::Double => {
+            ShortcutAction::None => return None,
+            ShortcutAction::SkipLong => return take_long(&mut input).map(|_| input),
+            ShortcutAction::SkipBytes => {
+                return take_length(&mut input).and_then(|length| input.get(length..));
+            }
+            ShortcutAction::SkipFixed(size) => return input.get(size..),
+            ShortcutAction::Long => columns[self.column].integers.push(take_long(&mut input)?),
+            ShortcutAction::Double => {
                 columns[self.column].floats.push(f64::from_le_bytes(*input.first_chunk()?));
                 input = &input[8..];
             }
-            Action::Bytes => {
+            ShortcutAction::Bytes => {
                 let length = take_length(&mut input)?;
                 columns[self.column].push_bytes(input.split_off(..length)?).ok()?;
             }
-            Action::Decimal(size) => {
+            ShortcutAction::Decimal(size) => {
                 let length =
                     size.or_else(|| take_length(&mut input)).filter(|length| (1..=16).contains(length))?;
                 columns[self.column]

@@ -47,10 +47,10 @@ fn file(rows: &RecordBatch, codec: Option<CompressionCodec>) -> Vec<u8> {
     writer.into_inner()
 }
 
-fn blocks(file: &[u8], wanted: &[usize]) -> Blocks {
+fn blocks(file: &[u8], wanted: &[usize]) -> BlockReader {
     let chunks = stream::iter([Ok(Bytes::copy_from_slice(file))]).boxed();
     let file = ContainerFile::open("", chunks).now_or_never().unwrap().unwrap();
-    Blocks::new(file.row_reader(wanted).unwrap(), file.header, file.buffer.freeze(), 64)
+    BlockReader::new(file.row_reader(wanted).unwrap(), file.header, file.buffer.freeze(), 64)
 }
 
 #[test]

@@ -47,14 +47,14 @@ const OFFSET_MS_MAX: i64 = 26 * 3_600_000;
 
 /// What is known of a column in some rows.
 #[derive(Default)]
-pub struct Bounds {
+pub struct ColumnBounds {
     /// No value is below the first or above the second.
     pub range: Option<[ScalarValue; 2]>,
     /// Known only if no row is NULL, or all are.
     pub nulls: Option<u64>,
 }
 
-impl Bounds {
+impl ColumnBounds {
     /// Parses the message `ColumnStatistics`.
     pub fn decode(encoded: &[u8], column: &FileColumn, rows: u64, is_in_utc: bool) -> Self {
         let fields = message::fields(encoded).unwrap_or_default();

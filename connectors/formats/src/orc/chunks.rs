@@ -26,23 +26,23 @@ const PIECE_BYTES: usize = 32 << 10;
 const GAP_BYTES_MAX: u64 = 4 << 10;
 
 /// The bytes of one file, which all its streams share.
-pub struct Chunks {
+pub struct ChunkReader {
     pub file: OrcFile,
     pub codec: Option<Compression>,
     pub chunk_bytes: usize,
     fetched_bytes: Count,
-    state: Mutex<State>,
+    state: Mutex<FetchedRanges>,
 }
 
 #[derive(Default)]
-struct State {
+struct FetchedRanges {
     /// Each with its offset. They may overlap. The first is the end of the file.
     parts: Vec<(u64, Bytes)>,
     zlib: Option<Decompress>,
     zstd: Option<zstd::bulk::Decompressor<'static>>,
 }
 
-impl Chunks {
+impl ChunkReader {
     /// Starts with the `tail` of the file and its offset.
     pub fn new(
         file: OrcFile,
@@ -53,7 +53,7 @@ impl Chunks {
     ) -> Self {
         fetched_bytes.add(tail.1.len());
         let chunk_bytes = if chunk_bytes == 0 { CHUNK_BYTES } else { chunk_bytes.min(CHUNK_BYTES_MAX) };
-        let state = Mutex::new(State { parts: vec![tail], ..State::default() });
+        let state = Mutex::new(FetchedRanges { parts: vec![tail], ..FetchedRanges::default() });
         Self { file, codec, chunk_bytes, fetched_bytes, state }
     }
 
@@ -123,12 +123,12 @@ impl Chunks {
         Err("a chunk cannot be decompressed".into())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FetchedRanges> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl FetchedRanges {
     /// Returns the longest start of `range` that is in memory.
     fn stored(&self, range: &Range<u64>) -> Bytes {
         let rests = self.parts.iter().filter_map(|(offset, part)| {

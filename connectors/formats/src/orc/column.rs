@@ -19,7 +19,7 @@ use crate::{
 const SKIPPED_ROWS_MAX: usize = 2048;
 
 /// Reads windows in ascending order.
-pub struct Column<'a> {
+pub struct ColumnReader<'a> {
     stripe: &'a Stripe,
     /// `None` if the file lacks the column.
     pub reader: Option<TreeReader>,
@@ -31,7 +31,7 @@ pub struct Column<'a> {
     decoded: Option<ArrayRef>,
 }
 
-impl<'a> Column<'a> {
+impl<'a> ColumnReader<'a> {
     pub fn new(stripe: &'a Stripe, reader: Option<TreeReader>, data_type: &'a DataType) -> Self {
         Self { stripe, reader, data_type, can_seek: false, next_row: 0, window_start: 0, decoded: None }
     }
@@ -88,7 +88,7 @@ impl<'a> Column<'a> {
     }
 }
 
-impl CheckedColumn for Column<'_> {
+impl CheckedColumn for ColumnReader<'_> {
     type Error = Error;
 
     fn load(&mut self, window: &Range<usize>) -> Result<()> {

@@ -17,10 +17,10 @@ use thalweg_connector_core::error::{Cause, Error};
 
 use super::{
     annotated,
-    chunks::Chunks,
+    chunks::ChunkReader,
     file::{OrcFile, TRUNCATED, explain},
     message::{self, Field, put_bytes, put_integer},
-    origin::{self, Origin},
+    origin::{self, FileOrigin},
     time::Rebased,
 };
 use crate::rebase::SPARK_VERSION;
@@ -56,8 +56,8 @@ pub const UNDECODABLE: &str = "its content cannot be decoded";
 pub struct Footer {
     pub metadata: FileMetadata,
     pub rebased: Rebased,
-    pub origin: Origin,
-    pub chunks: Arc<Chunks>,
+    pub origin: FileOrigin,
+    pub chunks: Arc<ChunkReader>,
     /// The place of the statistics of the stripes.
     statistics: Range<u64>,
     /// The SQL types of the [annotated] columns, by their ids.
@@ -98,11 +98,12 @@ async fn read(file: OrcFile, fetched_bytes: Count) -> Result<Footer, Cause> {
     // The library hands out its codec only as a part of a file's metadata.
     let codec = parse(&footer_without_columns(), postscript)?.compression();
     let chunk_bytes = setting(POSTSCRIPT_CHUNK_SIZE) as usize;
-    let chunks = Arc::new(Chunks::new(file, (tail_start, tail.clone()), codec, chunk_bytes, fetched_bytes));
+    let chunks =
+        Arc::new(ChunkReader::new(file, (tail_start, tail.clone()), codec, chunk_bytes, fetched_bytes));
     let footer = chunks.read(start..end).await?;
     let fields = message::fields(&footer)?;
     let metadata = parse(&amended(&fields)?, postscript)?;
-    let origin = Origin {
+    let origin = FileOrigin {
         writer: message::integer(&fields, FOOTER_WRITER),
         version: setting(POSTSCRIPT_WRITER_VERSION),
         release: String::from_utf8_lossy(message::bytes(&fields, FOOTER_SOFTWARE_VERSION)).into_owned(),
@@ -121,7 +122,7 @@ async fn read(file: OrcFile, fetched_bytes: Count) -> Result<Footer, Cause> {
     })
 }
 
-fn rebased(footer: &[Field<'_>], origin: &Origin, metadata: &FileMetadata) -> Rebased {
+fn rebased(footer: &[Field<'_>], origin: &FileOrigin, metadata: &FileMetadata) -> Rebased {
     let is_by_java = origin.writer == origin::JAVA;
     let (timestamps, dates) = match CalendarKind::try_from(message::integer(footer, FOOTER_CALENDAR) as i32) {
         Ok(CalendarKind::JulianGregorian) => (true, true),

@@ -15,14 +15,14 @@ const HIVE_12055: u64 = 3;
 pub const ORC_135: u64 = 6;
 
 /// What a file says of its writer.
-pub struct Origin {
+pub struct FileOrigin {
     pub writer: u64,
     pub version: u64,
     /// Such as `1.7.0-SNAPSHOT`. Empty in older files.
     pub release: String,
 }
 
-impl Origin {
+impl FileOrigin {
     /// Returns whether the statistics of a column may be used.
     pub fn has_statistics(&self, stored: &OrcType) -> bool {
         match stored {
@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn known_faults_of_writers_are_avoided() {
-        let origin = |writer, version, release: &str| Origin { writer, version, release: release.to_owned() };
+        let origin =
+            |writer, version, release: &str| FileOrigin { writer, version, release: release.to_owned() };
         let string = OrcType::String { column_index: 1 };
         for (release, is_right) in
             [("", false), ("1.6.11", false), ("1.7.0-SNAPSHOT", false), ("1.6.12", true)]

@@ -20,10 +20,10 @@ use thalweg_plan::functions::zone::Zone;
 
 use super::{
     bloom::{self, BloomFilter},
-    bounds::Bounds,
+    bounds::ColumnBounds,
     columns::FileColumn,
     message,
-    origin::Origin,
+    origin::FileOrigin,
     stripe::{ENTRY_STATISTICS, Stripe},
 };
 
@@ -35,7 +35,7 @@ const BLOOM_VALUES_MAX: usize = 256;
 /// A scan's conditions at one time. Those of joins and of a Top-N get stricter.
 pub struct Pruning<'a> {
     predicate: Arc<PruningPredicate>,
-    origin: &'a Origin,
+    origin: &'a FileOrigin,
     columns: Vec<PrunedColumn<'a>>,
 }
 
@@ -52,7 +52,7 @@ impl<'a> Pruning<'a> {
         predicate: &PhysicalExprRef,
         schema: &'a SchemaRef,
         found: &'a [Option<FileColumn>],
-        origin: &'a Origin,
+        origin: &'a FileOrigin,
     ) -> Option<Self> {
         let predicate = PruningPredicateBuilder::new()
             .with_file_schema(Arc::clone(schema))
@@ -78,7 +78,7 @@ impl<'a> Pruning<'a> {
     pub fn keeps_stripe(&self, statistics: &[u8], rows: u64) -> bool {
         let all = message::fields(statistics).unwrap_or_default();
         let bounds = self.columns.iter().map(|column| {
-            Some(vec![Bounds::decode(
+            Some(vec![ColumnBounds::decode(
                 all.get(column.file.stored.column_index())?.bytes,
                 column.file,
                 rows,
@@ -95,7 +95,7 @@ impl<'a> Pruning<'a> {
             let mut rows = (0..stripe.row_groups()).map(rows);
             stripe.index(column.file.stored.column_index(), Kind::RowIndex, |entry| {
                 let statistics = message::bytes(entry, ENTRY_STATISTICS);
-                Some(Bounds::decode(statistics, column.file, rows.next()?, stripe.zone == Zone::UTC))
+                Some(ColumnBounds::decode(statistics, column.file, rows.next()?, stripe.zone == Zone::UTC))
             })
         };
         let bounds: Vec<_> = self.columns.iter().map(of_column).collect();
@@ -112,7 +112,7 @@ impl<'a> Pruning<'a> {
         Ok(kept.chunk_by(|one, next| one + 1 == *next).map(|run| run[0]..run[0] + run.len()).collect())
     }
 
-    fn prune(&self, bounds: &[Option<Vec<Bounds>>], rows: Vec<u64>) -> Vec<bool> {
+    fn prune(&self, bounds: &[Option<Vec<ColumnBounds>>], rows: Vec<u64>) -> Vec<bool> {
         let statistics = Statistics { columns: &self.columns, bounds, rows: rows.into() };
         let mut kept =
             self.predicate.prune(&statistics).unwrap_or_else(|_| vec![true; statistics.rows.len()]);
@@ -184,12 +184,12 @@ fn array(values: Vec<ScalarValue>) -> Option<ArrayRef> {
 /// Of one stripe, or of its row groups.
 struct Statistics<'a> {
     columns: &'a [PrunedColumn<'a>],
-    bounds: &'a [Option<Vec<Bounds>>],
+    bounds: &'a [Option<Vec<ColumnBounds>>],
     rows: UInt64Array,
 }
 
 impl Statistics<'_> {
-    fn of(&self, column: &Column) -> Option<&[Bounds]> {
+    fn of(&self, column: &Column) -> Option<&[ColumnBounds]> {
         self.bounds[self.columns.iter().position(|known| known.name == column.name())?].as_deref()
     }
 

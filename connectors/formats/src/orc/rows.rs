@@ -12,7 +12,7 @@ use arrow::{
 use thalweg_connector_core::error::{Cause, Result};
 use thalweg_plan::exec::ScanFilter;
 
-use super::{column::Column, file::explain, pruning::Pruning, stripe::Stripe};
+use super::{column::ColumnReader, file::explain, pruning::Pruning, stripe::Stripe};
 use crate::parquet::decoding::{
     check::{Check, CheckedColumn as _},
     selection::Selection,
@@ -41,7 +41,7 @@ impl PositionedRows {
 pub struct StripeRows<'a> {
     stripe: &'a Stripe,
     /// Those of the output come first.
-    columns: Vec<Column<'a>>,
+    columns: Vec<ColumnReader<'a>>,
     checks: &'a mut [Check],
     filter: &'a ScanFilter,
     selection: Selection,
@@ -58,7 +58,7 @@ impl<'a> StripeRows<'a> {
     /// Chooses the row groups, and fetches what the conditions read of them.
     pub async fn open(
         stripe: &'a Stripe,
-        mut columns: Vec<Column<'a>>,
+        mut columns: Vec<ColumnReader<'a>>,
         checks: &'a mut [Check],
         pruning: Option<Pruning<'_>>,
         filter: &'a ScanFilter,

@@ -29,7 +29,7 @@ use thalweg_connector_core::error::{Error, Result};
 use thalweg_plan::exec::{Condition, ScanFilter};
 
 use super::{
-    column::Column,
+    column::ColumnReader,
     columns::{FileColumn, FileColumns},
     file::{OrcFile, explain},
     footer::{self, Footer, UNDECODABLE},
@@ -216,12 +216,12 @@ impl OpenFile {
         Ok(batches.boxed())
     }
 
-    fn columns<'a>(&'a self, stripe: &'a Stripe) -> Result<Vec<Column<'a>>> {
+    fn columns<'a>(&'a self, stripe: &'a Stripe) -> Result<Vec<ColumnReader<'a>>> {
         let mut columns = Vec::with_capacity(self.found.len());
         for (found, index) in self.found.iter().zip(&self.indices) {
             let reader = found.as_ref().map(|column| TreeReader::new(stripe, column, self.footer.rebased));
             let reader = reader.transpose().map_err(|error| explain(&stripe.chunks.file.url, error))?;
-            columns.push(Column::new(stripe, reader, self.scan.table.field(*index).data_type()));
+            columns.push(ColumnReader::new(stripe, reader, self.scan.table.field(*index).data_type()));
         }
         Ok(columns)
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use thalweg_connector_core::error::Cause;
 
 use super::{
-    chunks::{Chunks, ENDS_EARLY},
+    chunks::{ChunkReader, ENDS_EARLY},
     integers::{Encoding, RUN_ROOM, RUN_VALUES_MAX, take_byte_run},
 };
 
@@ -17,7 +17,7 @@ const VALUE_BYTES_MAX: usize = 12;
 
 /// What a stream holds.
 #[derive(Clone, Copy)]
-pub enum Content {
+pub enum StreamEncoding {
     /// Bytes that are not in runs.
     Raw,
     Bytes,
@@ -27,7 +27,7 @@ pub enum Content {
 
 /// Where a row group starts: the offset of a chunk in the stream, and what to skip from there.
 #[derive(Clone, Copy, Default)]
-struct Position {
+struct RowGroupStart {
     chunk: u64,
     bytes: u32,
     values: u32,
@@ -36,11 +36,11 @@ struct Position {
 
 /// A cursor in a stream.
 pub struct Stream {
-    chunks: Arc<Chunks>,
+    chunks: Arc<ChunkReader>,
     /// The stream's place in the file.
     pub range: Range<u64>,
-    content: Content,
-    positions: Vec<Position>,
+    encoding: StreamEncoding,
+    positions: Vec<RowGroupStart>,
     next_chunk: u64,
     /// The offset of the last chunk in the file, and its start in `plain`.
     last_chunk: Option<(u64, usize)>,
@@ -54,12 +54,12 @@ pub struct Stream {
 }
 
 impl Stream {
-    pub fn new(chunks: &Arc<Chunks>, range: Range<u64>, content: Content) -> Self {
+    pub fn new(chunks: &Arc<ChunkReader>, range: Range<u64>, encoding: StreamEncoding) -> Self {
         Self {
             chunks: Arc::clone(chunks),
             next_chunk: range.start,
             range,
-            content,
+            encoding,
             positions: Vec::new(),
             last_chunk: None,
             plain: Bytes::new(),
@@ -73,11 +73,11 @@ impl Stream {
     /// Takes the start of the next row group from the front of an index entry's numbers.
     pub fn add_position(&mut self, numbers: &mut &[u64]) -> Option<()> {
         let mut take = |is_stored: bool| if is_stored { numbers.split_off_first().copied() } else { Some(0) };
-        self.positions.push(Position {
+        self.positions.push(RowGroupStart {
             chunk: take(true).filter(|chunk| *chunk <= self.range.end - self.range.start)?,
             bytes: take(self.chunks.codec.is_some())?.try_into().ok()?,
-            values: take(!matches!(self.content, Content::Raw))?.try_into().ok()?,
-            bits: take(matches!(self.content, Content::Bits))?.try_into().ok()?,
+            values: take(!matches!(self.encoding, StreamEncoding::Raw))?.try_into().ok()?,
+            bits: take(matches!(self.encoding, StreamEncoding::Bits))?.try_into().ok()?,
         });
         Some(())
     }
@@ -85,8 +85,8 @@ impl Stream {
     /// Returns the part of the file that these row groups need. Their last run and chunk reach into the next.
     pub fn range_of(&self, groups: &Range<usize>) -> Range<u64> {
         let end = self.positions.get(groups.end).and_then(|next| {
-            let runs = match self.content {
-                Content::Raw => 0,
+            let runs = match self.encoding {
+                StreamEncoding::Raw => 0,
                 _ => ((next.values as usize + RUN_VALUES_MAX) * VALUE_BYTES_MAX) as u64,
             };
             if self.chunks.codec.is_none() {
@@ -184,8 +184,8 @@ impl Stream {
             };
             let mut rest = &self.plain[self.read_bytes..];
             let available = rest.len();
-            let length = match self.content {
-                Content::Integers(encoding) => encoding.take_run(&mut rest, run),
+            let length = match self.encoding {
+                StreamEncoding::Integers(encoding) => encoding.take_run(&mut rest, run),
                 _ => take_byte_run(&mut rest, run),
             };
             if let Some(length) = length {

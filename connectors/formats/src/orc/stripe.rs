@@ -10,9 +10,9 @@ use thalweg_connector_core::error::Cause;
 use thalweg_plan::functions::zone::Zone;
 
 use super::{
-    chunks::Chunks,
+    chunks::ChunkReader,
     message::{self, Field},
-    stream::{Content, Stream},
+    stream::{Stream, StreamEncoding},
 };
 
 // Field numbers from the specification.
@@ -34,7 +34,7 @@ const WHOLE_BYTES_MAX: u64 = 256 << 10;
 
 /// A stripe whose footer has been read.
 pub struct Stripe {
-    pub chunks: Arc<Chunks>,
+    pub chunks: Arc<ChunkReader>,
     pub rows: usize,
     /// The rows in each row group but the last.
     pub stride: usize,
@@ -55,7 +55,7 @@ pub struct ColumnEncoding {
 
 impl Stripe {
     pub async fn open(
-        chunks: &Arc<Chunks>,
+        chunks: &Arc<ChunkReader>,
         place: &StripeMetadata,
         stride: Option<usize>,
     ) -> Result<Self, Cause> {
@@ -91,8 +91,8 @@ impl Stripe {
         self.streams.get(&(column as u64, kind as u64)).cloned().unwrap_or_default()
     }
 
-    pub fn stream(&self, column: usize, kind: Kind, content: Content) -> Stream {
-        Stream::new(&self.chunks, self.range(column, kind), content)
+    pub fn stream(&self, column: usize, kind: Kind, encoding: StreamEncoding) -> Stream {
+        Stream::new(&self.chunks, self.range(column, kind), encoding)
     }
 
     pub fn encoding(&self, column: usize) -> Result<ColumnEncoding, Cause> {

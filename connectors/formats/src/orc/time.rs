@@ -25,7 +25,7 @@ pub struct Rebased {
 }
 
 /// Decodes the timestamps of one column in one stripe.
-pub struct Timestamps {
+pub struct TimestampDecoder {
     /// The zone in which the seconds count.
     zone: Zone,
     /// The zone whose early and late offsets were Java's.
@@ -36,7 +36,7 @@ pub struct Timestamps {
     offsets: Vec<(i64, i64)>,
 }
 
-impl Timestamps {
+impl TimestampDecoder {
     pub fn new(zone: Zone, java_zone: Zone, is_julian: bool, unit: TimeUnit) -> Self {
         let offsets = vec![(i64::MAX, 0); if zone == Zone::UTC { 0 } else { CACHED_PERIODS }];
         Self { zone, java_zone, is_julian, unit, offsets }

@@ -15,11 +15,11 @@ use super::{
     columns::FileColumn,
     integers::Encoding,
     message,
-    stream::{Content, Stream},
+    stream::{Stream, StreamEncoding},
     strings::Dictionary,
     stripe::{ENTRY_POSITIONS, Stripe},
     time::Rebased,
-    values::{Layout, Values, offsets, spread, spread_bits},
+    values::{ValueDecoder, ValueEncoding, offsets, spread, spread_bits},
 };
 use crate::schema;
 
@@ -36,7 +36,7 @@ pub struct TreeReader {
     /// Set for a list or a map.
     lengths: Option<Stream>,
     /// Set unless the column is nested.
-    values: Option<Values>,
+    values: Option<ValueDecoder>,
     /// One for each child of `data_type`. `None` is read as NULL.
     children: Vec<Option<TreeReader>>,
 }
@@ -55,10 +55,10 @@ impl TreeReader {
             id,
             value_count: *value_count,
             data_type: data_type.clone(),
-            present: Some(stripe.stream(id, Kind::Present, Content::Bits))
+            present: Some(stripe.stream(id, Kind::Present, StreamEncoding::Bits))
                 .filter(|bits| !bits.range.is_empty()),
-            lengths: has_lengths.then(|| stripe.stream(id, Kind::Length, Content::Integers(unsigned))),
-            values: has_values.then(|| Values::new(stripe, stored, data_type, rebased)).transpose()?,
+            lengths: has_lengths.then(|| stripe.stream(id, Kind::Length, StreamEncoding::Integers(unsigned))),
+            values: has_values.then(|| ValueDecoder::new(stripe, stored, data_type, rebased)).transpose()?,
             children: children.iter().map(child).collect::<Result<_, _>>()?,
         })
     }
@@ -102,14 +102,15 @@ impl TreeReader {
 
     pub fn dictionary(&self) -> Option<&Dictionary> {
         match &self.values.as_ref()?.layout {
-            Layout::Dictionary(dictionary) => Some(dictionary),
+            ValueEncoding::Dictionary(dictionary) => Some(dictionary),
             _ => None,
         }
     }
 
     /// Reads the next rows. A column with a [dictionary](Self::dictionary) returns their codes.
     pub fn read_encoded(&mut self, rows: usize) -> Result<ArrayRef, Cause> {
-        let Some(Values { data, layout: Layout::Dictionary(dictionary) }) = &mut self.values else {
+        let Some(ValueDecoder { data, layout: ValueEncoding::Dictionary(dictionary) }) = &mut self.values
+        else {
             return self.read(rows, None);
         };
         let nulls = read_nulls(self.present.as_mut(), rows, None)?;
@@ -165,7 +166,7 @@ impl TreeReader {
     }
 
     fn streams(&mut self) -> Vec<&mut Stream> {
-        let values = self.values.iter_mut().flat_map(Values::streams);
+        let values = self.values.iter_mut().flat_map(ValueDecoder::streams);
         self.present.iter_mut().chain(&mut self.lengths).chain(values).collect()
     }
 }

@@ -17,21 +17,21 @@ use thalweg_plan::functions::zone::Zone;
 use super::{
     decimals,
     integers::Encoding,
-    stream::{Content, Stream},
+    stream::{Stream, StreamEncoding},
     strings::{self, Dictionary, total_length},
     stripe::Stripe,
-    time::{Rebased, Timestamps},
+    time::{Rebased, TimestampDecoder},
 };
 use crate::rebase;
 
 /// The decoder of one column in one stripe.
-pub struct Values {
+pub struct ValueDecoder {
     pub data: Stream,
-    pub layout: Layout,
+    pub layout: ValueEncoding,
 }
 
 /// The column's type, with its second stream if it has one.
-pub enum Layout {
+pub enum ValueEncoding {
     Boolean,
     Byte,
     Short,
@@ -41,33 +41,38 @@ pub enum Layout {
     Float,
     Double,
     Decimal { scales: Stream, precision: u8, scale: i8 },
-    Timestamp { nanos: Stream, timestamps: Timestamps },
+    Timestamp { nanos: Stream, timestamps: TimestampDecoder },
     Binary { lengths: Stream },
     String { lengths: Stream },
     Dictionary(Dictionary),
 }
 
-impl Values {
+impl ValueDecoder {
     /// Prepares to read a column that the table has as `to`.
     pub fn new(stripe: &Stripe, stored: &OrcType, to: &DataType, rebased: Rebased) -> Result<Self, Cause> {
         let encoding = stripe.encoding(stored.column_index())?;
-        let signed = Content::Integers(Encoding { is_version_2: encoding.is_version_2, is_signed: true });
-        let unsigned = Content::Integers(Encoding { is_version_2: encoding.is_version_2, is_signed: false });
+        let signed =
+            StreamEncoding::Integers(Encoding { is_version_2: encoding.is_version_2, is_signed: true });
+        let unsigned =
+            StreamEncoding::Integers(Encoding { is_version_2: encoding.is_version_2, is_signed: false });
         let stream = |kind, content| stripe.stream(stored.column_index(), kind, content);
         let of = |content, layout| Self { data: stream(Kind::Data, content), layout };
         let lengths = stream(Kind::Length, unsigned);
         Ok(match (stored, to) {
-            (OrcType::Boolean { .. }, _) => of(Content::Bits, Layout::Boolean),
-            (OrcType::Byte { .. }, _) => of(Content::Bytes, Layout::Byte),
-            (OrcType::Short { .. }, _) => of(signed, Layout::Short),
-            (OrcType::Int { .. }, _) => of(signed, Layout::Int),
-            (OrcType::Long { .. }, _) => of(signed, Layout::Long),
-            (OrcType::Date { .. }, _) => of(signed, Layout::Date { is_julian: rebased.dates }),
-            (OrcType::Float { .. }, _) => of(Content::Raw, Layout::Float),
-            (OrcType::Double { .. }, _) => of(Content::Raw, Layout::Double),
+            (OrcType::Boolean { .. }, _) => of(StreamEncoding::Bits, ValueEncoding::Boolean),
+            (OrcType::Byte { .. }, _) => of(StreamEncoding::Bytes, ValueEncoding::Byte),
+            (OrcType::Short { .. }, _) => of(signed, ValueEncoding::Short),
+            (OrcType::Int { .. }, _) => of(signed, ValueEncoding::Int),
+            (OrcType::Long { .. }, _) => of(signed, ValueEncoding::Long),
+            (OrcType::Date { .. }, _) => of(signed, ValueEncoding::Date { is_julian: rebased.dates }),
+            (OrcType::Float { .. }, _) => of(StreamEncoding::Raw, ValueEncoding::Float),
+            (OrcType::Double { .. }, _) => of(StreamEncoding::Raw, ValueEncoding::Double),
             (OrcType::Decimal { precision, scale, .. }, _) => {
                 let scales = stream(Kind::Secondary, signed);
-                of(Content::Raw, Layout::Decimal { scales, precision: *precision as u8, scale: *scale as i8 })
+                of(
+                    StreamEncoding::Raw,
+                    ValueEncoding::Decimal { scales, precision: *precision as u8, scale: *scale as i8 },
+                )
             }
             (
                 OrcType::Timestamp { .. } | OrcType::TimestampWithLocalTimezone { .. },
@@ -76,15 +81,17 @@ impl Values {
                 let zone = if matches!(stored, OrcType::Timestamp { .. }) { stripe.zone } else { Zone::UTC };
                 let java_zone =
                     if instant.is_none() && rebased.zone_offsets { stripe.zone } else { Zone::UTC };
-                let timestamps = Timestamps::new(zone, java_zone, rebased.timestamps, *unit);
-                of(signed, Layout::Timestamp { nanos: stream(Kind::Secondary, unsigned), timestamps })
+                let timestamps = TimestampDecoder::new(zone, java_zone, rebased.timestamps, *unit);
+                of(signed, ValueEncoding::Timestamp { nanos: stream(Kind::Secondary, unsigned), timestamps })
             }
-            (OrcType::Binary { .. }, _) => of(Content::Raw, Layout::Binary { lengths }),
+            (OrcType::Binary { .. }, _) => of(StreamEncoding::Raw, ValueEncoding::Binary { lengths }),
             (OrcType::String { .. } | OrcType::Varchar { .. } | OrcType::Char { .. }, _) => {
-                let entries = stream(Kind::DictionaryData, Content::Raw);
+                let entries = stream(Kind::DictionaryData, StreamEncoding::Raw);
                 match encoding.dictionary_size {
-                    Some(size) => of(unsigned, Layout::Dictionary(Dictionary::new(size, entries, lengths))),
-                    None => of(Content::Raw, Layout::String { lengths }),
+                    Some(size) => {
+                        of(unsigned, ValueEncoding::Dictionary(Dictionary::new(size, entries, lengths)))
+                    }
+                    None => of(StreamEncoding::Raw, ValueEncoding::String { lengths }),
                 }
             }
             _ => return Err("a column has a type that no table can read".into()),
@@ -94,10 +101,10 @@ impl Values {
     /// Returns the streams that have positions in the row index, in their order there.
     pub fn streams(&mut self) -> Vec<&mut Stream> {
         match &mut self.layout {
-            Layout::Decimal { scales: second, .. }
-            | Layout::Timestamp { nanos: second, .. }
-            | Layout::Binary { lengths: second }
-            | Layout::String { lengths: second } => vec![&mut self.data, second],
+            ValueEncoding::Decimal { scales: second, .. }
+            | ValueEncoding::Timestamp { nanos: second, .. }
+            | ValueEncoding::Binary { lengths: second }
+            | ValueEncoding::String { lengths: second } => vec![&mut self.data, second],
             _ => vec![&mut self.data],
         }
     }
@@ -106,46 +113,50 @@ impl Values {
     pub fn read(&mut self, count: usize, nulls: Option<NullBuffer>) -> Result<ArrayRef, Cause> {
         let data = &mut self.data;
         Ok(match &mut self.layout {
-            Layout::Boolean => {
+            ValueEncoding::Boolean => {
                 Arc::new(BooleanArray::new(spread_bits(data.bits(count)?, nulls.as_ref()), nulls))
             }
-            Layout::Byte => {
+            ValueEncoding::Byte => {
                 Arc::new(array::<Int8Type>(narrowed(data.integers(count)?, |value| value as i8)?, nulls))
             }
-            Layout::Short => {
+            ValueEncoding::Short => {
                 Arc::new(array::<Int16Type>(narrowed(data.integers(count)?, |value| value as i16)?, nulls))
             }
-            Layout::Int => {
+            ValueEncoding::Int => {
                 Arc::new(array::<Int32Type>(narrowed(data.integers(count)?, |value| value as i32)?, nulls))
             }
-            Layout::Long => Arc::new(array::<Int64Type>(data.integers(count)?.to_vec(), nulls)),
-            Layout::Date { is_julian } => {
+            ValueEncoding::Long => Arc::new(array::<Int64Type>(data.integers(count)?.to_vec(), nulls)),
+            ValueEncoding::Date { is_julian } => {
                 let days = narrowed(data.integers(count)?, |value| value as i32)?;
                 let is_affected =
                     *is_julian && days.iter().copied().fold(0, i32::min) < rebase::FIRST_GREGORIAN_DAY;
                 let dates: ArrayRef = Arc::new(array::<Date32Type>(days, nulls));
                 if is_affected { rebase::dates(&dates) } else { dates }
             }
-            Layout::Float => Arc::new(array::<Float32Type>(floats(data, count, f32::from_le_bytes)?, nulls)),
-            Layout::Double => Arc::new(array::<Float64Type>(floats(data, count, f64::from_le_bytes)?, nulls)),
-            Layout::Decimal { scales, precision, scale } => {
+            ValueEncoding::Float => {
+                Arc::new(array::<Float32Type>(floats(data, count, f32::from_le_bytes)?, nulls))
+            }
+            ValueEncoding::Double => {
+                Arc::new(array::<Float64Type>(floats(data, count, f64::from_le_bytes)?, nulls))
+            }
+            ValueEncoding::Decimal { scales, precision, scale } => {
                 let values = decimals::read(data, scales.integers(count)?, (*scale).into())?;
                 Arc::new(array::<Decimal128Type>(values, nulls).with_precision_and_scale(*precision, *scale)?)
             }
-            Layout::Timestamp { nanos, timestamps } => Arc::new(array::<Int64Type>(
+            ValueEncoding::Timestamp { nanos, timestamps } => Arc::new(array::<Int64Type>(
                 timestamps.ticks(data.integers(count)?, nanos.integers(count)?)?,
                 nulls,
             )),
-            Layout::Binary { lengths } => {
+            ValueEncoding::Binary { lengths } => {
                 let offsets = offsets(lengths.integers(count)?, nulls.as_ref())?;
                 let bytes = data.bytes(offsets[offsets.len() - 1] as usize)?;
                 Arc::new(BinaryArray::try_new(offsets, bytes.into(), nulls)?)
             }
-            Layout::String { lengths } => {
+            ValueEncoding::String { lengths } => {
                 let lengths = spread(lengths.integers(count)?.into(), nulls.as_ref(), 0);
                 Arc::new(strings::read(data, &lengths, nulls)?)
             }
-            Layout::Dictionary(dictionary) => {
+            ValueEncoding::Dictionary(dictionary) => {
                 let codes = dictionary.codes(data.integers(count)?)?;
                 Arc::new(
                     dictionary.pick(&spread(codes.into(), nulls.as_ref(), dictionary.null_code()), nulls),

@@ -11,8 +11,8 @@ use arrow::{
 };
 use thalweg_formats::{
     avro::{
-        column::{Column, Precision},
-        plan::{Plan, Schemas},
+        column::{ColumnBuilder, Precision},
+        plan::{ReadPlan, SchemaPair},
         resolution::check_overlap,
         schema::Schema,
     },
@@ -32,7 +32,7 @@ pub struct ConfluentRecords {
     /// The option `schema`.
     reader: Option<Schema>,
     /// For each id, the writer's schema and its plan, or why it does not fit the table.
-    plans: BTreeMap<u32, Result<(Schema, Plan), String>>,
+    plans: BTreeMap<u32, Result<(Schema, ReadPlan), String>>,
 }
 
 impl ConfluentRecords {
@@ -52,7 +52,7 @@ impl DecodeRecords for ConfluentRecords {
     }
 
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
-        let mut row = Column::new(&self.row, String::new(), records.len());
+        let mut row = ColumnBuilder::new(&self.row, String::new(), records.len());
         for record in records {
             let (id, mut datum) = split_header(record)?;
             let planned = match self.plans.entry(id) {
@@ -69,7 +69,7 @@ impl DecodeRecords for ConfluentRecords {
             plan.read(
                 &mut datum,
                 &mut row,
-                Schemas { writer, reader: self.reader.as_ref().unwrap_or(writer) },
+                SchemaPair { writer, reader: self.reader.as_ref().unwrap_or(writer) },
             )?;
             if !datum.is_empty() {
                 return Err(format!("it has {} bytes more than its schema {id} describes", datum.len()));
@@ -87,11 +87,11 @@ fn plan(
     columns: &Fields,
     row: &Field,
     reader: Option<&Schema>,
-) -> Result<(Schema, Plan), String> {
+) -> Result<(Schema, ReadPlan), String> {
     let writer = fit_root(writer, columns)?;
     let reader = reader.map(|reader| (reader, reader.root));
     check_overlap(&writer, columns, reader)?;
-    let plan = Plan::new(&writer, writer.root, row, "", reader)?;
+    let plan = ReadPlan::new(&writer, writer.root, row, "", reader)?;
     Ok((writer, plan))
 }
 

@@ -3,7 +3,7 @@
 use nalgebra::{DMatrix, DVector};
 use thalweg_library::{Result, Subtask};
 
-use super::{coefficients::Linear, products::Products};
+use super::{coefficients::Linear, products::GramMatrix};
 use crate::{dataset::Dataset, features::dimensions};
 
 /// With more dimensions, the products and their eigenvectors cost more than L-BFGS.
@@ -16,7 +16,7 @@ const RELATIVE_EIGENVALUE_MIN: f64 = 1e-13;
 pub fn solve(subtask: &mut Subtask, data: &mut Dataset, l2: f64) -> Result<Linear> {
     let size = dimensions(&data.features);
     let label = size;
-    let products = Products::sum(subtask, data)?.to_dense();
+    let products = GramMatrix::sum(subtask, data)?.to_dense();
     let rows = products[(0, 0)];
     let mean = |i: usize| products[(0, 1 + i)] / rows;
     let centered = |i: usize, j: usize| products[(1 + i, 1 + j)] - mean(i) * products[(0, 1 + j)];

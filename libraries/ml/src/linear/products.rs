@@ -15,19 +15,19 @@ use crate::{
 };
 
 /// The sums over the rows of all subtasks.
-pub struct Products {
-    columns: Vec<Column>,
+pub struct GramMatrix {
+    columns: Vec<InputColumn>,
     /// A table for each of the [`pairs`]. That of a column with itself has only the diagonal.
     sums: Vec<f64>,
 }
 
-struct Column {
+struct InputColumn {
     index: usize,
     dimensions: Range<usize>,
     is_category: bool,
 }
 
-impl Products {
+impl GramMatrix {
     /// Returns the number of sums that the features need.
     pub fn size(features: &[Feature]) -> usize {
         pairs(&columns(features)).map(|(_, _, table)| table.len()).sum()
@@ -98,10 +98,11 @@ impl Products {
 }
 
 /// Returns the columns, the widest last, so that the rows of the tables are long.
-fn columns(features: &[Feature]) -> Vec<Column> {
-    let number = |index, first: usize| Column { index, dimensions: first..first + 1, is_category: false };
+fn columns(features: &[Feature]) -> Vec<InputColumn> {
+    let number =
+        |index, first: usize| InputColumn { index, dimensions: first..first + 1, is_category: false };
     let mut columns = vec![number(0, 0), number(1 + features.len(), 1 + dimensions(features))];
-    columns.extend(with_offsets(features).zip(1..).map(|((feature, offset), index)| Column {
+    columns.extend(with_offsets(features).zip(1..).map(|((feature, offset), index)| InputColumn {
         index,
         dimensions: 1 + offset..1 + offset + feature.dimensions(),
         is_category: feature.categories().is_some(),
@@ -111,7 +112,7 @@ fn columns(features: &[Feature]) -> Vec<Column> {
 }
 
 /// Returns each pair of columns once, with the place of its table among the sums.
-fn pairs(columns: &[Column]) -> impl Iterator<Item = (&Column, &Column, Range<usize>)> {
+fn pairs(columns: &[InputColumn]) -> impl Iterator<Item = (&InputColumn, &InputColumn, Range<usize>)> {
     let pairs =
         columns.iter().enumerate().flat_map(|(i, left)| columns[i..].iter().map(move |right| (left, right)));
     pairs.scan(0, |end, (left, right)| {

@@ -6,7 +6,7 @@ use thalweg_library::{Result, Subtask};
 use super::{
     coefficients::Linear,
     normal_equations,
-    products::Products,
+    products::GramMatrix,
     quasi_newton::{HISTORY, Point, QuasiNewton},
 };
 use crate::{
@@ -87,12 +87,12 @@ impl LinearOptions {
 
 /// Collective: returns the products if there are many categories, and the products are smaller than a
 /// subtask's rows and fit into memory.
-fn products_if_cheaper(subtask: &mut Subtask, data: &mut Dataset) -> Result<Option<Products>> {
+fn products_if_cheaper(subtask: &mut Subtask, data: &mut Dataset) -> Result<Option<GramMatrix>> {
     let features = &data.features;
     if features.len() > PRODUCT_FEATURES_MAX || dimensions(features) <= normal_equations::DIMENSIONS_MAX {
         return Ok(None);
     }
-    let size = Products::size(features);
+    let size = GramMatrix::size(features);
     if size > data.totals.rows as usize * (features.len() + 1) / subtask.parallelism() {
         return Ok(None);
     }
@@ -102,7 +102,7 @@ fn products_if_cheaper(subtask: &mut Subtask, data: &mut Dataset) -> Result<Opti
     let mut refusals = [f64::from(!is_reserved)];
     subtask.sum(&mut refusals)?;
     if refusals == [0.0] {
-        return Products::sum(subtask, data).map(Some);
+        return GramMatrix::sum(subtask, data).map(Some);
     }
     if is_reserved {
         subtask.release(bytes);
@@ -119,7 +119,7 @@ struct Objective {
     l1: Vec<f64>,
     l2: f64,
     /// They give the squared loss and its gradient without a pass over the data.
-    products: Option<Products>,
+    products: Option<GramMatrix>,
 }
 
 impl Objective {

@@ -18,7 +18,7 @@ use super::{BuildContext, to_usize};
 use crate::operator::{
     over::{self, Over, OverByArrival},
     over_partitions::{self, OverPartitions, SettledOver, SettledShape},
-    session::{Content, SessionWindows, Shape},
+    session::{SessionContent, SessionWindows, Shape},
     sub_plan::SubPlan,
     traits::Operator,
     window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
@@ -45,7 +45,14 @@ impl BuildContext<'_> {
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let kernel = Kernel::of(&codec::decode(&spec.plan, self.context)?)?;
         let schema = codec::decode(&spec.columns, self.context)?.schema();
-        self.sessions(name, Content::aggregates(kernel)?, spec.gap_ms, spec.time, spec.output.clone(), schema)
+        self.sessions(
+            name,
+            SessionContent::aggregates(kernel)?,
+            spec.gap_ms,
+            spec.time,
+            spec.output.clone(),
+            schema,
+        )
     }
 
     pub(super) fn assign_sessions(
@@ -55,7 +62,8 @@ impl BuildContext<'_> {
         input: &SchemaRef,
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let schema = codec::decode(&spec.columns, self.context)?.schema();
-        let content = Content::rows(Arc::clone(input), spec.keys.iter().map(|key| *key as usize).collect());
+        let content =
+            SessionContent::rows(Arc::clone(input), spec.keys.iter().map(|key| *key as usize).collect());
         let columns = (0..input.fields().len() as u32).map(OutputColumn::Aggregate);
         let output = columns.chain(spec.bounds.iter().copied().map(OutputColumn::Bound)).collect();
         self.sessions(name, content, spec.gap_ms, spec.time, output, schema)
@@ -64,7 +72,7 @@ impl BuildContext<'_> {
     fn sessions(
         &self,
         name: &str,
-        content: Content,
+        content: SessionContent,
         gap_ms: i64,
         time: u32,
         output: Vec<OutputColumn>,

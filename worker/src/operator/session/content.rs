@@ -17,14 +17,14 @@ use crate::operator::window_aggregate::Kernel;
 type Accumulators = Vec<Box<dyn GroupsAccumulator>>;
 
 /// The kind of a session operator, with the content of its runs.
-pub enum Content {
+pub enum SessionContent {
     /// Each session gives one row. The accumulators have a group for each run.
     Aggregates { kernel: Kernel, accumulators: Accumulators },
     /// Each input row is emitted with its session's bounds.
     Rows { input: SchemaRef, keys: Vec<usize>, buffer: RowBuffer },
 }
 
-impl Content {
+impl SessionContent {
     /// Aggregates the sessions of the kernel's keys.
     pub fn aggregates(kernel: Kernel) -> Result<Self> {
         Ok(Self::Aggregates { accumulators: kernel.accumulators()?, kernel })

@@ -12,13 +12,13 @@ use super::{
     operator::{STEP_BYTES, SessionWindows},
     runs::Runs,
     sessions::{Session, UNPAGED_BYTES_MAX},
-    store::{Detached, STEP_KEYS, SessionRows},
+    store::{DetachedSessions, STEP_KEYS, SessionRows},
     stored_key::{StoredKey, stored_keys},
 };
 
 /// Which runs go to keyed state.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Flush {
+pub enum FlushMode {
     All,
     KeepNewSessions,
 }
@@ -33,7 +33,7 @@ impl SessionWindows {
         if bytes > self.shape.buffer_bytes
             || self.buffer_memory.try_resize(bytes + self.unstored_bytes).is_err()
         {
-            self.flush(Flush::All)?;
+            self.flush(FlushMode::All)?;
         }
         Ok(())
     }
@@ -44,10 +44,10 @@ impl SessionWindows {
     }
 
     /// Empties the buffer of runs.
-    pub(super) fn flush(&mut self, flush: Flush) -> Result<()> {
+    pub(super) fn flush(&mut self, flush: FlushMode) -> Result<()> {
         let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
         let flushed = std::mem::replace(&mut self.runs, empty);
-        self.checkpoints_buffer = flush == Flush::KeepNewSessions;
+        self.checkpoints_buffer = flush == FlushMode::KeepNewSessions;
         self.buffer_memory.free();
         self.store_unstored()?;
         if flushed.all.is_empty() {
@@ -55,7 +55,7 @@ impl SessionWindows {
         }
         let contents = self.content.take(flushed.all.len())?;
         // A key's runs all go the same way, so that its sessions get their ids in order.
-        let mut is_stored = vec![flush == Flush::All; flushed.keys.count()];
+        let mut is_stored = vec![flush == FlushMode::All; flushed.keys.count()];
         for (run, rows) in flushed.all.iter().zip(&contents) {
             is_stored[run.key as usize] |=
                 rows.bytes().len() > UNPAGED_BYTES_MAX || !flushed.are_separate(run.key);
@@ -89,7 +89,7 @@ impl SessionWindows {
     }
 
     /// Merges the partial aggregates of each session into one, and puts that back.
-    fn compact(&mut self, mut grown: Detached) -> Result<()> {
+    fn compact(&mut self, mut grown: DetachedSessions) -> Result<()> {
         while let Some(kernel) = self.content.kernel().filter(|_| !grown.is_empty()) {
             let SessionRows { sessions, columns, row_sessions } =
                 self.store.read(&mut grown, STEP_BYTES, false)?;
@@ -106,7 +106,7 @@ impl SessionWindows {
 }
 
 /// Sorts sessions by their ends, and then by their starts.
-pub fn sort_by_end(sessions: &mut Detached) {
+pub fn sort_by_end(sessions: &mut DetachedSessions) {
     let times = |(_, session): &(StoredKey, Session)| (session.last_ms, session.first_ms);
     if !sessions.iter().map(times).is_sorted() {
         sessions.make_contiguous().sort_by_cached_key(times);

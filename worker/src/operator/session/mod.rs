@@ -1,6 +1,6 @@
 //! Session windows: sequences of rows with the same key that are at most a gap apart.
 //!
-//! [`SessionWindows`] keeps them in keyed state, with aggregates or rows as their [`Content`].
+//! [`SessionWindows`] keeps them in keyed state, with aggregates or rows as their [`SessionContent`].
 //!
 //! A row exactly one gap after the last row still extends the session. A session therefore closes only when
 //! the watermark reaches `window_end`, 1 ms after its `window_time`. The operator delays the watermark by 1
@@ -24,5 +24,5 @@ mod tests;
 #[cfg(test)]
 mod order_tests;
 
-pub use content::Content;
+pub use content::SessionContent;
 pub use operator::{SessionWindows, Shape};

@@ -19,11 +19,11 @@ use datafusion::{
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
 use super::{
-    content::{Content, merged},
-    flush::{Flush, sort_by_end},
+    content::{SessionContent, merged},
+    flush::{FlushMode, sort_by_end},
     runs::Runs,
     sessions::Sessions,
-    store::{Detached, STEP_KEYS, SessionRows, SessionStore},
+    store::{DetachedSessions, STEP_KEYS, SessionRows, SessionStore},
     stored_key::{StoredKey, key_columns, stored_keys},
 };
 use crate::{
@@ -59,12 +59,12 @@ pub struct Shape {
 /// An aggregation over sessions, or the `SESSION` table function.
 pub struct SessionWindows {
     pub(super) shape: Shape,
-    pub(super) content: Content,
+    pub(super) content: SessionContent,
     pub(super) runs: Runs,
     /// The latest time of all flushed rows.
     pub(super) last_ms: i64,
     /// Flushed runs that may close without entering keyed state, in the order of their ends.
-    pub(super) unstored: Detached,
+    pub(super) unstored: DetachedSessions,
     pub(super) unstored_bytes: usize,
     /// Whether the next checkpoint stores the runs and `unstored` as they are, instead of flushing them.
     pub(super) checkpoints_buffer: bool,
@@ -73,14 +73,14 @@ pub struct SessionWindows {
     pub(super) progress: Progress,
     /// The watermark whose sessions are being emitted.
     due: Option<Watermark>,
-    closed: Detached,
+    closed: DetachedSessions,
 }
 
 impl SessionWindows {
     /// Creates the operator. Without a `disk`, all state stays in memory.
     pub fn new(
         shape: Shape,
-        content: Content,
+        content: SessionContent,
         disk: Option<LocalDisk>,
         memory: MemoryReservation,
     ) -> Result<Self> {
@@ -94,13 +94,13 @@ impl SessionWindows {
             shape,
             content,
             last_ms: i64::MIN,
-            unstored: Detached::new(),
+            unstored: DetachedSessions::new(),
             unstored_bytes: 0,
             checkpoints_buffer: false,
             buffer_memory,
             progress: Progress::default(),
             due: None,
-            closed: Detached::new(),
+            closed: DetachedSessions::new(),
         })
     }
 
@@ -170,7 +170,7 @@ impl SessionWindows {
     fn close_some(&mut self, until_ms: i64) -> Result<()> {
         self.close_unstored(until_ms)?;
         if self.has_due_runs(until_ms) && self.count_due_unstored(until_ms) == 0 {
-            self.flush(Flush::KeepNewSessions)?;
+            self.flush(FlushMode::KeepNewSessions)?;
             self.close_unstored(until_ms)?;
         }
         if self.count_due_unstored(until_ms) == 0 {
@@ -307,7 +307,7 @@ impl Operator for SessionWindows {
 
     fn snapshot(&mut self) -> Result<Snapshot> {
         if !std::mem::take(&mut self.checkpoints_buffer) {
-            self.flush(Flush::All)?;
+            self.flush(FlushMode::All)?;
         }
         let mut snapshot = Snapshot { value: Some(self.stored_value()?), ..self.store.state.snapshot()? };
         self.snapshot_buffer(&mut snapshot)?;

@@ -21,7 +21,7 @@ use proptest::prelude::*;
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
 use super::{
-    Content,
+    SessionContent,
     tests::{GAP_MS, input, key_group_of, operator},
 };
 use crate::{
@@ -70,7 +70,7 @@ fn aggregate(function: &Arc<AggregateUDF>, disk: Option<&LocalDisk>) -> Any {
     let plan: Arc<dyn ExecutionPlan> = Arc::new(plan.unwrap());
     let mut output = [WindowBound::Start, WindowBound::End].map(OutputColumn::Bound).to_vec();
     output.push(OutputColumn::Aggregate(0));
-    operator(Content::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, fields, disk)
+    operator(SessionContent::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, fields, disk)
 }
 
 /// Takes a checkpoint after every `interval` inputs, and goes on without a restore.

@@ -18,7 +18,7 @@ pub const STEP_KEYS: usize = 4 << 10;
 const GROWTH_MAX: usize = 6;
 
 /// Sessions whose rows have left their key's entry. Their pages are still in the state.
-pub type Detached = VecDeque<(StoredKey, Session)>;
+pub type DetachedSessions = VecDeque<(StoredKey, Session)>;
 
 /// All sessions of a subtask. Keys must be loaded into `state` before they are used.
 pub struct SessionStore {
@@ -80,7 +80,13 @@ impl SessionStore {
 
     /// Closes the sessions of a due key that end at or before `until_ms`. Those that reach `extended_from_ms`
     /// stay open, because runs that have not been added yet extend them.
-    pub fn close(&mut self, key: StoredKey, until_ms: i64, extended_from_ms: i64, closed: &mut Detached) {
+    pub fn close(
+        &mut self,
+        key: StoredKey,
+        until_ms: i64,
+        extended_from_ms: i64,
+        closed: &mut DetachedSessions,
+    ) {
         let is_extended = extended_from_ms <= until_ms && extended_from_ms != i64::MAX;
         let until_ms = if is_extended { extended_from_ms.saturating_sub(1) } else { until_ms };
         self.state.fire(key, TimeDomain::Event, |key, sessions, timers| {
@@ -98,7 +104,12 @@ impl SessionStore {
 
     /// Removes about `bytes` of rows from the front of `detached`, and deletes their pages. If `splits`, the
     /// rows may end within a session.
-    pub fn read(&mut self, detached: &mut Detached, mut bytes: usize, splits: bool) -> Result<SessionRows> {
+    pub fn read(
+        &mut self,
+        detached: &mut DetachedSessions,
+        mut bytes: usize,
+        splits: bool,
+    ) -> Result<SessionRows> {
         let mut sessions = Vec::with_capacity(detached.len().min(STEP_KEYS));
         while bytes > 0
             && let Some((key, mut session)) = detached.pop_front()

@@ -18,7 +18,7 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
-use super::{Content, SessionWindows, Shape};
+use super::{SessionContent, SessionWindows, Shape};
 use crate::{
     operator::{
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
@@ -57,11 +57,11 @@ fn aggregate(disk: Option<&LocalDisk>) -> Any {
         OutputColumn::Aggregate(0),
         OutputColumn::Aggregate(1),
     ];
-    operator(Content::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, columns.to_vec(), disk)
+    operator(SessionContent::aggregates(Kernel::of(&plan).unwrap()).unwrap(), output, columns.to_vec(), disk)
 }
 
 pub(super) fn operator(
-    content: Content,
+    content: SessionContent,
     output: Vec<OutputColumn>,
     fields: Vec<Field>,
     disk: Option<&LocalDisk>,
@@ -79,7 +79,7 @@ fn assign(disk: Option<&LocalDisk>) -> Any {
     fields.extend(["f", "e"].map(|name| Field::new(name, TIME, false)));
     let mut output = Vec::from_iter((0..3).map(OutputColumn::Aggregate));
     output.extend([WindowBound::Start, WindowBound::End].map(OutputColumn::Bound));
-    operator(Content::rows(rows, vec![0]), output, fields, disk)
+    operator(SessionContent::rows(rows, vec![0]), output, fields, disk)
 }
 
 pub(super) fn input(rows: &[Row]) -> Input {
@@ -152,7 +152,7 @@ fn sessions_of_one_row_do_not_enter_keyed_state() {
         buffer_bytes: usize::MAX,
     };
     let mut sessions =
-        SessionWindows::new(shape, Content::rows(rows.clone(), vec![0]), None, memory()).unwrap();
+        SessionWindows::new(shape, SessionContent::rows(rows.clone(), vec![0]), None, memory()).unwrap();
     let mut out = Vec::new();
     for time in 0..100 {
         sessions

@@ -18,32 +18,32 @@ use datafusion::{
     physical_expr::aggregate::AggregateFunctionExpr,
 };
 
-use super::totals::Totals;
+use super::totals::DistinctTotals;
 use crate::state::{key_table::KeyTable, lsm::LsmTable};
 
 /// The distinct values of all groups.
-pub struct Distinct {
+pub struct DistinctAccumulator {
     item: FieldRef,
     /// The totals of no values.
-    no_totals: Totals,
+    no_totals: DistinctTotals,
     pairs: KeyTable,
     group_count: usize,
 }
 
 /// Values that are not NULL, with the group of each.
-pub struct Pairs {
+pub struct GroupedValues {
     pub values: ArrayRef,
     pub groups: ScalarBuffer<u32>,
 }
 
-impl Pairs {
+impl GroupedValues {
     /// Returns the values and the groups as the columns of a key.
     pub fn columns(&self) -> [ArrayRef; 2] {
         [Arc::clone(&self.values), Arc::new(UInt32Array::new(self.groups.clone(), None))]
     }
 }
 
-impl Distinct {
+impl DistinctAccumulator {
     /// Returns `None` for other aggregates, and for values that cannot be keys.
     pub fn of(function: &AggregateFunctionExpr) -> Result<Option<Self>> {
         if !function.is_distinct() || function.expressions().len() != 1 {
@@ -53,18 +53,18 @@ impl Distinct {
         let [state] = &states[..] else { return Ok(None) };
         let DataType::List(item) = state.data_type() else { return Ok(None) };
         let is_key = !item.data_type().is_null() && LsmTable::supports(std::slice::from_ref(item));
-        let totals = Totals::new(function.fun().name(), item.data_type()).filter(|_| is_key);
+        let totals = DistinctTotals::new(function.fun().name(), item.data_type()).filter(|_| is_key);
         totals.map(|totals| Self::new(item, totals)).transpose()
     }
 
-    fn new(item: &FieldRef, no_totals: Totals) -> Result<Self> {
+    fn new(item: &FieldRef, no_totals: DistinctTotals) -> Result<Self> {
         let fields = vec![item.as_ref().clone(), Field::new("group", DataType::UInt32, false)];
         let pairs = KeyTable::new(Arc::new(Schema::new(fields)))?;
         Ok(Self { item: Arc::clone(item), no_totals, pairs, group_count: 0 })
     }
 
     /// Returns empty totals for this aggregate.
-    pub fn new_totals(&self) -> Totals {
+    pub fn new_totals(&self) -> DistinctTotals {
         self.no_totals.clone()
     }
 
@@ -74,7 +74,7 @@ impl Distinct {
     }
 
     /// Adds partial aggregates and returns their pairs, whose ids are the table's last numbers.
-    pub fn add_lists(&mut self, lists: &ArrayRef, groups: &[usize]) -> Result<Pairs> {
+    pub fn add_lists(&mut self, lists: &ArrayRef, groups: &[usize]) -> Result<GroupedValues> {
         let lists = lists.as_list::<i32>();
         let offsets = lists.offsets();
         let mut value_groups = Vec::with_capacity((offsets[lists.len()] - offsets[0]) as usize);
@@ -89,7 +89,7 @@ impl Distinct {
         values: &ArrayRef,
         mut groups: Vec<u32>,
         condition: Option<&BooleanArray>,
-    ) -> Result<Pairs> {
+    ) -> Result<GroupedValues> {
         // A sum keeps decimals with the precision of its result.
         let mut values = match values.data_type() == self.item.data_type() {
             true => Arc::clone(values),
@@ -100,7 +100,7 @@ impl Distinct {
             groups = counted.valid_indices().map(|row| groups[row]).collect();
             values = filter(&values, &counted.into_inner().into())?;
         }
-        let pairs = Pairs { values, groups: groups.into() };
+        let pairs = GroupedValues { values, groups: groups.into() };
         self.pairs.intern(&pairs.columns(), pairs.groups.len())?;
         Ok(pairs)
     }
@@ -111,17 +111,20 @@ impl Distinct {
     }
 
     /// Returns the pairs that have these ids.
-    pub fn pairs(&self, ids: &[u32]) -> Result<Pairs> {
+    pub fn pairs(&self, ids: &[u32]) -> Result<GroupedValues> {
         if ids.is_empty() {
-            return Ok(Pairs { values: new_empty_array(self.item.data_type()), groups: Vec::new().into() });
+            return Ok(GroupedValues {
+                values: new_empty_array(self.item.data_type()),
+                groups: Vec::new().into(),
+            });
         }
         let columns = self.pairs.take(ids)?;
         let groups = columns[1].as_primitive::<UInt32Type>().values().clone();
-        Ok(Pairs { values: Arc::clone(&columns[0]), groups })
+        Ok(GroupedValues { values: Arc::clone(&columns[0]), groups })
     }
 
     /// Empties the table, and returns its pairs and the number of groups.
-    fn take_all(&mut self, emit_to: EmitTo) -> Result<(Pairs, usize)> {
+    fn take_all(&mut self, emit_to: EmitTo) -> Result<(GroupedValues, usize)> {
         assert_or_internal_err!(emit_to == EmitTo::All, "a window emits all its groups at once");
         let all = (self.pairs(&Vec::from_iter(0..self.pairs.count() as u32))?, self.group_count);
         *self = self.new_empty()?;
@@ -129,7 +132,7 @@ impl Distinct {
     }
 }
 
-impl GroupsAccumulator for Distinct {
+impl GroupsAccumulator for DistinctAccumulator {
     fn update_batch(
         &mut self,
         values: &[ArrayRef],

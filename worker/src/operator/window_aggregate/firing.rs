@@ -7,13 +7,13 @@ use datafusion::error::Result;
 
 use super::{
     global::WindowAggregate,
-    sliding::{SlidingWindow, Visit},
-    table::{InputKind, Results, Table},
+    sliding::{SlidingWindow, VisitPane},
+    table::{InputKind, Table, WindowResults},
 };
 
 impl WindowAggregate {
     /// Returns the next part of the window that ends at `end`. More follow unless `unread_hashes` is empty.
-    pub(super) fn next_results(&mut self, end: i64) -> Result<Results> {
+    pub(super) fn next_results(&mut self, end: i64) -> Result<WindowResults> {
         if self.unread_hashes.is_empty() {
             if let Some(results) = self.slide(end)? {
                 return Ok(results);
@@ -27,7 +27,7 @@ impl WindowAggregate {
     }
 
     /// Computes the window from the previous one, if that is worthwhile and fits into memory.
-    fn slide(&mut self, end: i64) -> Result<Option<Results>> {
+    fn slide(&mut self, end: i64) -> Result<Option<WindowResults>> {
         if self.sliding.is_none() && self.windows.window_start(end) >= self.slides_from_ms {
             let disk = self.spilled.as_ref().map(|spilled| spilled.disk());
             self.sliding = SlidingWindow::new(&self.kernel, self.windows, self.key_groups, disk)?;
@@ -60,7 +60,7 @@ impl WindowAggregate {
         self.slides_from_ms = self.next_end_ms;
     }
 
-    fn read_panes(&mut self, times: Range<i64>, visit: &mut Visit<'_>) -> Result<bool> {
+    fn read_panes(&mut self, times: Range<i64>, visit: &mut VisitPane<'_>) -> Result<bool> {
         for (start, pane) in self.panes.range_mut(times) {
             let times = *start..*start + 1;
             for states in self.spilled.iter().flat_map(|spilled| spilled.read(&times, 0..=u64::MAX)) {

@@ -26,7 +26,7 @@ use super::{
     merging::Merging,
     pane::{Pane, states_of},
     sliding::SlidingWindow,
-    table::{InputKind, Results, Table},
+    table::{InputKind, Table, WindowResults},
 };
 use crate::{
     evaluate::times::times,
@@ -230,8 +230,8 @@ impl WindowAggregate {
         self.next_end_ms = self.panes.keys().find_map(open).unwrap_or(i64::MAX);
     }
 
-    fn emit(&self, end: i64, results: Results, next: &mut Next<'_>) -> Result<()> {
-        let Results { keys, aggregates, rows } = results;
+    fn emit(&self, end: i64, results: WindowResults, next: &mut Next<'_>) -> Result<()> {
+        let WindowResults { keys, aggregates, rows } = results;
         let ends = vec![end; rows];
         let column = |(output, field): (&OutputColumn, &Arc<arrow::datatypes::Field>)| -> Option<ArrayRef> {
             match output {

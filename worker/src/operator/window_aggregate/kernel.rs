@@ -21,7 +21,7 @@ use datafusion::{
 };
 use thalweg_plan::{panes::Panes, short_circuit::short_circuit};
 
-use super::distinct::Distinct;
+use super::distinct::DistinctAccumulator;
 
 /// The grouping keys, aggregate functions and `FILTER` clauses of an aggregation. It holds no state.
 pub struct Kernel {
@@ -191,7 +191,7 @@ fn is_true(values: &ArrayRef) -> Result<BooleanArray> {
 }
 
 fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
-    if let Some(distinct) = Distinct::of(function)? {
+    if let Some(distinct) = DistinctAccumulator::of(function)? {
         return Ok(Box::new(distinct));
     }
     if function.groups_accumulator_supported() {

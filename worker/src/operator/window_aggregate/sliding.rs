@@ -19,11 +19,11 @@ use datafusion::error::Result;
 use thalweg_plan::panes::{Panes, WindowShape};
 
 use super::{
-    distinct::Distinct,
+    distinct::DistinctAccumulator,
     kernel::Kernel,
     pane::Pane,
     sliding_distinct::SlidingDistinct,
-    table::{InputKind, Results, Table},
+    table::{InputKind, Table, WindowResults},
 };
 use crate::state::{key_table::KeyTable, local_disk::LocalDisk};
 
@@ -34,9 +34,9 @@ const SPAN_PANES_MIN: i64 = 2;
 const SLACK_ENTRIES: usize = 16 << 10;
 
 /// Takes a pane's start and some of its partial aggregates, and returns whether to go on.
-pub type Visit<'a> = dyn FnMut(i64, &RecordBatch) -> Result<bool> + 'a;
+pub type VisitPane<'a> = dyn FnMut(i64, &RecordBatch) -> Result<bool> + 'a;
 /// Visits the panes that start within a range, oldest first. Returns `false` if it was stopped.
-pub type ReadPanes<'a> = dyn FnMut(Range<i64>, &mut Visit<'_>) -> Result<bool> + 'a;
+pub type ReadPanes<'a> = dyn FnMut(Range<i64>, &mut VisitPane<'_>) -> Result<bool> + 'a;
 
 /// What is kept of the window that has fired last.
 pub struct SlidingWindow {
@@ -81,7 +81,7 @@ impl SlidingWindow {
         let mut others = Vec::new();
         for (position, function) in kernel.functions().iter().enumerate() {
             let column = kernel.state_columns(position).start;
-            match Distinct::of(function)?.map(SlidingDistinct::new) {
+            match DistinctAccumulator::of(function)?.map(SlidingDistinct::new) {
                 Some(values) => distinct.push(DistinctCall { position, column, values }),
                 None => others.push(position),
             }
@@ -131,7 +131,12 @@ impl SlidingWindow {
 
     /// Moves on to the window that ends at `end`. Returns `None` if that takes more than `bytes_max`, after which
     /// this must be dropped.
-    pub fn fire(&mut self, end: i64, read: &mut ReadPanes<'_>, bytes_max: usize) -> Result<Option<Results>> {
+    pub fn fire(
+        &mut self,
+        end: i64,
+        read: &mut ReadPanes<'_>,
+        bytes_max: usize,
+    ) -> Result<Option<WindowResults>> {
         let start = self.windows.window_start(end);
         let entering = std::mem::replace(&mut self.end_ms, end).max(start)..end;
         let entries_before = self.entries();

@@ -12,7 +12,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::{distinct::Distinct, totals::Totals};
+use super::{distinct::DistinctAccumulator, totals::DistinctTotals};
 use crate::state::{
     local_disk::LocalDisk,
     lsm::{LsmTable, Updates},
@@ -25,8 +25,8 @@ const EXPIRED: i64 = i64::MIN;
 
 /// The pairs of a value and a group in the current window.
 pub struct SlidingDistinct {
-    distinct: Distinct,
-    totals: Totals,
+    distinct: DistinctAccumulator,
+    totals: DistinctTotals,
     /// For each pair, the end of the last window that contains it.
     last_ends: Vec<i64>,
     /// The pairs by that end. A pair that has come again may still be listed under earlier ends.
@@ -41,7 +41,7 @@ pub struct SlidingDistinct {
 
 impl SlidingDistinct {
     /// Starts with an empty window.
-    pub fn new(distinct: Distinct) -> Self {
+    pub fn new(distinct: DistinctAccumulator) -> Self {
         let totals = distinct.new_totals();
         Self {
             distinct,

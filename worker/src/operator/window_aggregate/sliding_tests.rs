@@ -32,7 +32,7 @@ use thalweg_plan::{
 use super::{
     Kernel, WindowAggregate,
     pane::Pane,
-    sliding::{SlidingWindow, Visit},
+    sliding::{SlidingWindow, VisitPane},
     table::InputKind,
 };
 use crate::{
@@ -139,7 +139,7 @@ fn a_window_of_720_panes_reads_only_a_few() {
         let mut sliding =
             SlidingWindow::new(&kernel, Panes { shape, offset_ms: 0 }, KEY_GROUPS, None).unwrap().unwrap();
         let mut reads = 0;
-        let mut read = |mut times: std::ops::Range<i64>, visit: &mut Visit<'_>| {
+        let mut read = |mut times: std::ops::Range<i64>, visit: &mut VisitPane<'_>| {
             reads += times.end - times.start;
             Ok(times.all(|start| visit(start, &states).unwrap()))
         };
@@ -168,7 +168,7 @@ fn distinct_values_above_memory_give_the_same_results_from_a_few_panes() {
     let results = [usize::MAX, BYTES_MAX].map(|bytes_max| {
         let mut sliding = SlidingWindow::new(&kernel, windows, KEY_GROUPS, Some(&disk)).unwrap().unwrap();
         let mut reads = 0;
-        let mut read = |mut times: std::ops::Range<i64>, visit: &mut Visit<'_>| {
+        let mut read = |mut times: std::ops::Range<i64>, visit: &mut VisitPane<'_>| {
             reads += times.end - times.start;
             Ok(times.all(|start| visit(start, &panes[start as usize]).unwrap()))
         };

@@ -25,7 +25,7 @@ pub struct Table {
 }
 
 /// The result of each group of a window.
-pub struct Results {
+pub struct WindowResults {
     pub keys: Vec<ArrayRef>,
     pub aggregates: Vec<ArrayRef>,
     pub rows: usize,
@@ -95,11 +95,11 @@ impl Table {
     }
 
     /// Returns the key columns and one result column per aggregate.
-    pub fn into_results(mut self) -> Result<Results> {
+    pub fn into_results(mut self) -> Result<WindowResults> {
         let rows = self.len();
         let aggregates = self.accumulators.iter_mut().map(|accumulator| accumulator.evaluate(EmitTo::All));
         let aggregates = aggregates.collect::<Result<_>>()?;
-        Ok(Results { keys: self.keys()?, aggregates, rows })
+        Ok(WindowResults { keys: self.keys()?, aggregates, rows })
     }
 
     fn keys(&mut self) -> Result<Vec<ArrayRef>> {

@@ -13,7 +13,7 @@ const LARGE_FLOAT: f64 = 1e290;
 
 /// The results of one aggregate, by group.
 #[derive(Clone)]
-pub struct Totals {
+pub struct DistinctTotals {
     counts: Vec<i64>,
     sums: Sums,
 }
@@ -26,7 +26,7 @@ enum Sums {
     Floats(Vec<FloatSum>),
 }
 
-impl Totals {
+impl DistinctTotals {
     /// Returns `None` unless `function` is a count, or a sum of a supported type.
     pub fn new(function: &str, values: &DataType) -> Option<Self> {
         let sums = match (function, values) {

@@ -70,7 +70,8 @@ impl PairOperator for WindowJoin {
         if self.joined.is_none()
             && let Some(upto) = self.sides.reach(until_ms)?
         {
-            let (left, right) = (self.sides.left.take(upto)?, self.sides.right.take(upto)?);
+            let left = self.sides.left.take(upto)?;
+            let right = self.sides.right.take(upto)?;
             // The rows have already been read, so account for them even if that exceeds the pool's limit.
             let taken: usize = left.iter().chain(&right).map(batch_bytes).sum();
             self.memory.resize(self.sides.bytes() + taken);
