@@ -18,7 +18,7 @@ use datafusion::{
 };
 use thalweg_plan::{short_circuit::short_circuit, tree::Tree as _};
 
-pub use self::path::is_path;
+pub use self::path::{evaluate_to_array, is_path};
 use self::{
     decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, like::PiecesInOrder,
     like_by_row::LikeByRow, pick::Pick, short_ascii::ShortAscii, time::TimeArithmetic,

@@ -20,7 +20,11 @@ use datafusion::{
     },
 };
 
-use super::{decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, path::is_path};
+use super::{
+    decimal::DecimalArithmetic,
+    integer_to_decimal::IntegerToDecimal,
+    path::{evaluate_to_array, is_path},
+};
 use crate::evaluate::predicate;
 
 /// Evaluates all branches for all rows, and takes each row's value from the first that applies.
@@ -66,14 +70,13 @@ impl Pick {
 
     fn pick<T: ArrowNativeType>(&self, batch: &RecordBatch) -> Result<ArrayRef> {
         let rows = batch.num_rows();
-        let evaluate = |expr: &PhysicalExprRef| expr.evaluate(batch)?.into_array(rows);
         let validity = |values: &ArrayData| {
             values.nulls().map_or_else(|| BooleanBuffer::new_set(rows), |nulls| nulls.inner().clone())
         };
         let (branches, otherwise) = (self.parts.as_chunks().0, self.otherwise(batch)?.to_data());
         let (mut picked, mut valid) = (otherwise.buffer::<T>(0)[..rows].to_vec(), validity(&otherwise));
         for [condition, value] in branches.iter().rev() {
-            let (holds, value) = (true_rows(condition, batch)?, evaluate(value)?.to_data());
+            let (holds, value) = (true_rows(condition, batch)?, evaluate_to_array(value, batch)?.to_data());
             let values = value.buffer::<T>(0);
             holds.set_indices().for_each(|row| picked[row] = values[row]);
             valid = &(&valid & &!&holds) | &(&validity(&value) & &holds);
@@ -84,12 +87,11 @@ impl Pick {
     }
 
     fn pick_strings(&self, batch: &RecordBatch) -> Result<ArrayRef> {
-        let evaluate = |expr: &PhysicalExprRef| expr.evaluate(batch)?.into_array(batch.num_rows());
         let mut values = vec![self.otherwise(batch)?];
         let mut picked: Vec<(usize, usize)> = (0..batch.num_rows()).map(|row| (0, row)).collect();
         for [condition, value] in self.parts.as_chunks().0.iter().rev() {
             true_rows(condition, batch)?.set_indices().for_each(|row| picked[row].0 = values.len());
-            values.push(evaluate(value)?);
+            values.push(evaluate_to_array(value, batch)?);
         }
         Ok(interleave(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>(), &picked)?)
     }
@@ -105,7 +107,7 @@ impl Pick {
 
     fn otherwise(&self, batch: &RecordBatch) -> Result<ArrayRef> {
         match self.parts.as_chunks::<2>().1 {
-            [value] => value.evaluate(batch)?.into_array(batch.num_rows()),
+            [value] => evaluate_to_array(value, batch),
             _ => Ok(new_null_array(&self.data_type, batch.num_rows())),
         }
     }

@@ -14,7 +14,10 @@ use datafusion::{
 };
 use thalweg_plan::tree::Tree as _;
 
-use crate::{evaluate::predicate::mask, expressions::lower};
+use crate::{
+    evaluate::predicate::mask,
+    expressions::{evaluate_to_array, lower},
+};
 
 /// Keeps the rows for which the predicate is true, or computes new columns.
 pub enum Step {
@@ -95,11 +98,8 @@ impl Projection {
 
     fn apply(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let columns = self
-            .exprs
-            .iter()
-            .map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows()))
-            .collect::<Result<Vec<_>>>()?;
+        let columns =
+            self.exprs.iter().map(|expr| evaluate_to_array(expr, batch)).collect::<Result<Vec<_>>>()?;
         Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
     }
 }
