@@ -4,10 +4,10 @@
 //! top sees the whole plan. A series of `CREATE VIEW` statements also shares its plans, in a [`ViewCache`].
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     ops::ControlFlow,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
 };
@@ -27,15 +27,53 @@ use thalweg_graph::{RuntimeMode, table::TablePath};
 use thalweg_plan::{bound_view::BoundView, rules::remove_false_keys, tree::LogicalTree as _, walk};
 
 use super::{Binder, context::ResolvedTable, depth, tables::VIEW_DEPTH_MAX};
-use crate::{error::PlanError, parser::command::Query, sharing::mark};
+use crate::{
+    catalog::{Name, Table},
+    error::PlanError,
+    parser::command::Query,
+    sharing::mark,
+};
 
 /// The bound queries of views. They hold for one session state, and while no name changes its meaning.
 #[derive(Debug, Default)]
 pub(crate) struct ViewCache {
-    /// Each plan, with the number of levels of views below it.
-    plans: Mutex<HashMap<TablePath, (LogicalPlan, usize)>>,
+    plans: Mutex<HashMap<TablePath, CachedView>>,
+    /// The files read so far within the view that is being bound.
+    files: Mutex<Vec<Arc<DiscoveredFiles>>>,
     /// The deepest nesting so far within the view that is being bound.
     depth_max: AtomicUsize,
+}
+
+#[derive(Debug, Clone)]
+struct CachedView {
+    plan: LogicalPlan,
+    /// The number of levels of views below this one.
+    levels: usize,
+    files: Vec<Arc<DiscoveredFiles>>,
+}
+
+/// A path in place of a table, and the table that its files had then.
+#[derive(Debug)]
+pub(super) struct DiscoveredFiles {
+    pub name: Name,
+    pub hint: BTreeMap<String, String>,
+    pub table: Table,
+}
+
+impl ViewCache {
+    /// Notes that the view which is being bound depends on `files`.
+    pub(super) fn add_files(&self, files: impl IntoIterator<Item = Arc<DiscoveredFiles>>) {
+        let mut known = locked(&self.files);
+        for added in files {
+            if !known.iter().any(|it| it.table == added.table && it.hint == added.hint) {
+                known.push(added);
+            }
+        }
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<'a> Binder<'a> {
@@ -50,29 +88,43 @@ impl<'a> Binder<'a> {
         path: &TablePath,
         query: &Query,
     ) -> Result<LogicalPlan, PlanError> {
-        let cache = self.name_scope.view_cache.filter(|_| self.uses_no_typing_rule());
-        let mut outer_depth = 0;
-        if let Some(cache) = cache {
-            let known = cache.plans.lock().unwrap_or_else(PoisonError::into_inner).get(path).cloned();
-            if let Some((plan, levels)) = known
-                && self.view_depth + levels <= VIEW_DEPTH_MAX
-            {
-                cache.depth_max.fetch_max(self.view_depth + levels, Ordering::Relaxed);
-                return Ok(plan);
-            }
-            outer_depth = cache.depth_max.swap(self.view_depth, Ordering::Relaxed);
+        let Some(cache) = self.name_scope.view_cache.filter(|_| self.uses_no_typing_rule()) else {
+            return Box::pin(self.bind_in_attempts(query, false)).await;
+        };
+        let known = locked(&cache.plans).get(path).cloned();
+        if let Some(view) = known
+            && self.view_depth + view.levels <= VIEW_DEPTH_MAX
+            && Box::pin(self.are_unchanged(&view.files)).await
+        {
+            cache.depth_max.fetch_max(self.view_depth + view.levels, Ordering::Relaxed);
+            cache.add_files(view.files);
+            return Ok(view.plan);
         }
+        let outer_depth = cache.depth_max.swap(self.view_depth, Ordering::Relaxed);
+        let outer_files = std::mem::take(&mut *locked(&cache.files));
         let bound = Box::pin(self.bind_in_attempts(query, false)).await;
-        if let Some(cache) = cache {
-            let levels = cache.depth_max.fetch_max(outer_depth, Ordering::Relaxed) - self.view_depth;
-            if let Ok(plan) = &bound
-                && self.uses_no_typing_rule()
-            {
-                let mut plans = cache.plans.lock().unwrap_or_else(PoisonError::into_inner);
-                plans.insert(path.clone(), (plan.clone(), levels));
-            }
+        let levels = cache.depth_max.fetch_max(outer_depth, Ordering::Relaxed) - self.view_depth;
+        let files = std::mem::replace(&mut *locked(&cache.files), outer_files);
+        if self.view_depth > 0 {
+            cache.add_files(files.clone());
+        }
+        if let Ok(plan) = &bound
+            && self.uses_no_typing_rule()
+        {
+            locked(&cache.plans).insert(path.clone(), CachedView { plan: plan.clone(), levels, files });
         }
         bound
+    }
+
+    /// Another program may replace files between two statements.
+    async fn are_unchanged(&self, files: &[Arc<DiscoveredFiles>]) -> bool {
+        for known in files {
+            let found = self.files(&known.name, &known.hint).await;
+            if !matches!(found, Ok(Some((_, table))) if table == known.table) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Makes leaves of the views among `tables`, if `query` is a view that needs only their columns. `ast` is

@@ -40,7 +40,7 @@ use super::{
     record_times,
     relations::HintedTable,
     snapshots::is_time_travel,
-    stacked_views::ViewCache,
+    stacked_views::{DiscoveredFiles, ViewCache},
     statistics::with_statistics,
     view_inputs::{InputColumns, ViewInputs},
 };
@@ -127,6 +127,10 @@ impl Binder<'_> {
             return Ok(Arc::clone(target));
         }
         if let Some((path, table)) = self.files(name, hint).await? {
+            if let Some(cache) = self.name_scope.view_cache {
+                let files = DiscoveredFiles { name: name.clone(), hint: hint.clone(), table: table.clone() };
+                cache.add_files([Arc::new(files)]);
+            }
             let provider = self.table_as_of(&path, &table, &BTreeMap::new(), time).await;
             return provider.map_err(|error| error.at(name.position));
         }

@@ -98,7 +98,7 @@ impl Connectors for StubConnectors {
             data_type: data_type.to_owned(),
             nullable: true,
         };
-        Ok(vec![column("id", "BIGINT"), column("name", "STRING")])
+        Ok(vec![column("id", planning_cost::INFERRED_TYPE.get()), column("name", "STRING")])
     }
 
     fn open_catalog(

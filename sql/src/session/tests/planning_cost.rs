@@ -7,6 +7,8 @@ use super::*;
 thread_local! {
     /// Counts the table providers that the stub connector has made.
     pub static PROVIDERS: Cell<usize> = const { Cell::new(0) };
+    /// The type that the stub connector finds for the column `id` of any file.
+    pub static INFERRED_TYPE: Cell<&'static str> = const { Cell::new("BIGINT") };
 }
 
 const TABLE: &str = "CREATE TABLE t (x INT, at_time TIMESTAMP(1)) WITH ('connector' = 'x', 'path' = '/a');";
@@ -39,6 +41,18 @@ async fn a_new_view_sees_what_has_changed_below_it() {
 }
 
 #[tokio::test]
+async fn a_new_view_sees_the_new_types_of_a_file() {
+    PROVIDERS.set(0);
+    let script = "CREATE VIEW a AS SELECT id FROM '/a.parquet'; CREATE VIEW b AS SELECT id FROM a";
+    let mut session = session_after(script).await;
+    assert_eq!(PROVIDERS.get(), 1);
+    let old_type = INFERRED_TYPE.replace("DOUBLE");
+    let columns = result_table(&mut session, "CREATE VIEW c AS SELECT id FROM b; DESCRIBE c").await;
+    INFERRED_TYPE.set(old_type);
+    assert!(columns.contains("DOUBLE"), "{columns}");
+}
+
+#[tokio::test]
 async fn sums_with_constants_share_two_calls() {
     let sums = Vec::from_iter((1..90).map(|constant| format!("SUM(x + {constant})"))).join(", ");
     let graph = job(&mut session_after(TABLE).await, &format!("SELECT {sums} FROM t GROUP BY at_time")).await;
@@ -57,6 +71,8 @@ async fn a_long_select_list_gets_the_plan_of_datafusion() {
     for text in [
         "SELECT * FROM w WHERE c1 > 0 ORDER BY c2 DESC, 1 NULLS LAST LIMIT 3".to_owned(),
         "SELECT * FROM (w JOIN (SELECT c0 FROM w) AS v USING (c0))".to_owned(),
+        format!("SELECT m1 FROM (SELECT c0, {} FROM w GROUP BY c0) AS s", list("MIN(c#) AS m#")),
+        "SELECT c1 FROM (SELECT * FROM (SELECT * FROM w ORDER BY c0 LIMIT 2) AS r) AS s".to_owned(),
         format!("SELECT c0 + 1, {} FROM w", list("c#")),
         format!("SELECT {} FROM w", list("SUM(c#) + MAX(c0)")),
         format!("SELECT c0 + c1 AS k, {} FROM w GROUP BY c0 + c1 ORDER BY k", list("MIN(c#) AS m#")),
