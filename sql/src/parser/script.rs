@@ -1,6 +1,10 @@
 //! Turns a script into a list of statements, checking the size and syntax of all of them before any runs.
 
-use std::{fmt, ops::Range, sync::Arc};
+use std::{
+    fmt,
+    ops::Range,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use thalweg_graph::{
     SqlError,
@@ -22,6 +26,10 @@ pub const STATEMENT_BYTES_MAX: usize = 2 << 20;
 
 /// The size limit of a script. It bounds the time spent on syntax checks before the first statement runs.
 pub const SCRIPT_BYTES_MAX: usize = 16 << 20;
+
+/// A script up to this size keeps the ASTs of its long statements from the syntax check until their first use.
+const KEPT_SCRIPT_BYTES_MAX: usize = 128 << 10;
+const KEPT_STATEMENT_BYTES_MIN: usize = 1 << 10;
 
 /// Classifies a statement by the kind of job that it starts, if any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +64,24 @@ pub struct Statement {
     is_mutation: bool,
     is_about_schedules: bool,
     has_checks: bool,
+    kept: Arc<KeptCommand>,
+}
+
+struct KeptCommand(Mutex<Option<Box<Command>>>);
+
+impl KeptCommand {
+    fn take(&self) -> Option<Box<Command>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+}
+
+impl Drop for KeptCommand {
+    /// ASTs are dropped recursively.
+    fn drop(&mut self) {
+        if let Some(command) = self.take() {
+            deep_stack::call(move || drop(command));
+        }
+    }
 }
 
 impl Statement {
@@ -96,10 +122,9 @@ impl Statement {
         Some(Vec::from_iter(ddl.name.parts.iter().map(|part| quote(part))).join("."))
     }
 
-    /// Parses the statement again. Only the text is stored, because the ASTs of a long script would use far
-    /// more memory.
+    /// Returns the parsed statement. Most calls parse it again, because ASTs use far more memory than text.
     pub fn command(&self) -> Result<Command, SqlError> {
-        parse(self.source())
+        self.kept.take().map_or_else(|| parse(self.source()), |command| Ok(*command))
     }
 
     /// Returns the text together with its position in the script.
@@ -149,6 +174,7 @@ fn check(
     let command = parse(Source { text: &script[range.clone()], start: position, parameters: Some(values) })?;
     let is_mutation = matches!(command, Command::Mutate(_) | Command::Call(_));
     let (kind, is_about_schedules) = (kind_of(&command), matches!(command, Command::Schedule(_)));
+    let is_kept = script.len() <= KEPT_SCRIPT_BYTES_MAX && range.len() >= KEPT_STATEMENT_BYTES_MIN;
     Ok(Statement {
         script: Arc::clone(script),
         parameters: Arc::clone(values),
@@ -158,6 +184,7 @@ fn check(
         is_mutation,
         is_about_schedules,
         has_checks: command.has_checks(),
+        kept: Arc::new(KeptCommand(Mutex::new(is_kept.then(|| Box::new(command))))),
     })
 }
 
