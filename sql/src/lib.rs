@@ -17,6 +17,7 @@ mod sharing;
 pub mod catalog;
 mod function_lookup;
 pub mod parser;
+mod passes;
 pub mod bind;
 pub mod planner;
 pub mod session;

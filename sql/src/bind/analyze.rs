@@ -20,12 +20,17 @@ use super::{
     mark_joins::{self, JobKind},
     set_operations,
 };
-use crate::error::PlanError;
+use crate::{
+    error::PlanError,
+    passes::{self, Survey},
+};
 
 impl Binder<'_> {
     /// Runs the rewrites that must precede the analyzer and can change the types of columns.
     pub(super) fn rewrite_types(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        self.apply_float_rules(self.rewrite_sets(self.rewrite_nested(plan)?)?)
+        let has_nested = self.mode == RuntimeMode::Streaming || Survey::of(&plan)?.may_have_nested();
+        let plan = if has_nested { self.rewrite_nested(plan)? } else { plan };
+        self.apply_float_rules(self.rewrite_sets(plan)?, has_nested)
     }
 
     /// Rewrites set operations and grouping sets, in a plan that is not analyzed yet.
@@ -51,11 +56,14 @@ impl Binder<'_> {
     }
 
     fn analyze_without(&self, plan: LogicalPlan, skipped: &str) -> Result<LogicalPlan, PlanError> {
-        let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
-        let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
         // The planner analyzes the plan again, and only then are all its joins known. The passes until then
         // match on plain operators.
         let skipped = [skipped, FallibleOperands.name(), OverflowChecks.name()];
+        if self.mode == RuntimeMode::Batch {
+            return Ok(passes::analyze(plan, self.state, &skipped)?);
+        }
+        let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
+        let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
         let mut rules = analyzer.rules.iter().filter(|rule| !skipped.contains(&rule.name()));
         Ok(rules.try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
     }

@@ -163,9 +163,15 @@ impl Binder<'_> {
     }
 
     /// Applies the float rules, and notes whether the statement must be bound again with numbers.
-    pub(super) fn apply_float_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+    pub(super) fn apply_float_rules(
+        &self,
+        plan: LogicalPlan,
+        has_nested: bool,
+    ) -> Result<LogicalPlan, PlanError> {
         let plan = if matches!(self.text_choices, Rule::Checked) { check_leading_zeros(plan)? } else { plan };
-        let plan = self.float_rules().apply(plan)?;
+        let mut rules = self.float_rules();
+        rules.retypes_nested &= has_nested;
+        let plan = rules.apply(plan)?;
         if let Some(usage) = self.text_usage() {
             usage.needs_numbers.fetch_or(needs_numbers(&plan)?, Ordering::Relaxed);
         }

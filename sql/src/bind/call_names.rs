@@ -27,6 +27,13 @@ impl VisitorMut for Separator<'_> {
     type Break = ();
 
     fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        let mut has_omitted_part = false;
+        own_expressions(select, |part| {
+            has_omitted_part |= subquery_of(part).is_some() || regrouped_operand(part).is_some();
+        });
+        if !has_omitted_part {
+            return ControlFlow::Continue(());
+        }
         let mut calls: HashMap<String, Vec<Expr>> = HashMap::new();
 
         own_expressions(select, |expr| {

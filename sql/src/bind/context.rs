@@ -45,6 +45,7 @@ use super::{
     table_functions::{ModelFunctions, TableFunctions},
     types::FlinkTypes,
     unnest::UnnestPlanner,
+    wide_select::WideSubqueries,
 };
 use crate::error::PlanError;
 
@@ -97,11 +98,19 @@ impl<'a> Context<'a> {
         self
     }
 
-    /// Adds the last planner of relations. `with_names` are the names of the statement's `WITH` queries.
+    /// Adds the planner that corrects keys. `with_names` are the names of the statement's `WITH` queries.
     pub fn with_queries(mut self, with_names: Vec<String>) -> Self {
         if !self.has_legacy_state {
             self.relation_planners.push(Arc::new(KeyCorrector { with_names, ..KeyCorrector::default() }));
         }
+        self
+    }
+
+    /// Adds the planner of long select lists in `FROM`. It must follow the one that corrects keys.
+    pub fn with_wide_subqueries(mut self) -> Self {
+        let planner =
+            WideSubqueries { table_width: self.table_width_max(), has_failed: AtomicBool::new(false) };
+        self.relation_planners.push(Arc::new(planner));
         self
     }
 

@@ -102,7 +102,6 @@ pub(crate) use relations::references;
 pub(crate) use stacked_views::ViewCache;
 pub(crate) use table_functions::model_references;
 pub(crate) use view_inputs::ViewInputs;
-pub(crate) use wide_select::WIDE_COLUMNS_MIN;
 
 /// Turns parsed queries and inserts into logical plans.
 #[derive(Debug, Clone, Copy)]
@@ -195,6 +194,9 @@ impl<'a> Binder<'a> {
         let mut context = context.with_queries(cte_names.clone());
         if !is_legacy {
             context = context.with_shift_defaults(self.widens(false));
+        }
+        if self.mode == RuntimeMode::Batch {
+            context = context.with_wide_subqueries();
         }
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let suggest = |error| suggest_function(error, self.catalogs);

@@ -1,69 +1,158 @@
-//! Plans the long select list of a batch query.
+//! Plans the long select lists of a batch query, of its `WITH` queries and of its subqueries in `FROM`.
 //!
 //! DataFusion formats the names of all earlier items for each item, and lists all aggregates for each
 //! aggregate. So it gets the query with `SELECT 1`, and the items are added to that plan here. A query that
 //! does not fit, or has an error, goes to DataFusion whole.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{
+    ops::ControlFlow,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use datafusion::{
     common::{
-        Column, DFSchema, HashMap, HashSet, Result,
+        Column, DFSchema, HashMap, HashSet, Result, TableReference,
         tree_node::{Transformed, TreeNodeRecursion},
     },
-    logical_expr::{Aggregate, Expr, LogicalPlan, Projection, Sort, SortExpr},
+    logical_expr::{
+        Aggregate, Expr, LogicalPlan, Projection, Sort, SortExpr,
+        builder::subquery_alias,
+        planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning},
+    },
     sql::planner::{PlannerContext, SqlToRel},
 };
 use sqlparser::ast::{
-    self, GroupByExpr, OrderByExpr, OrderByKind, Query, SelectItem, SetExpr, Statement, Value,
-    WildcardAdditionalOptions,
+    self, GroupByExpr, OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, TableFactor,
+    Value, WildcardAdditionalOptions,
 };
 use thalweg_plan::{tree::Tree as _, walk};
 
 use super::context::Context;
+use crate::passes::WIDE_COLUMNS_MIN;
 
-/// Below this number of columns, DataFusion's quadratic steps do not show.
-pub(crate) const WIDE_COLUMNS_MIN: usize = 64;
-
-type Planner<'a, 'b> = SqlToRel<'a, Context<'b>>;
+type PlanItem<'a> = &'a mut dyn FnMut(ast::Expr, &DFSchema) -> Result<Expr>;
 
 /// Returns the plan that DataFusion would make, or `None`. `table_width` is that of the query's widest table.
-pub(super) fn plan(query: &Query, planner: &Planner<'_, '_>, table_width: usize) -> Option<LogicalPlan> {
-    let SetExpr::Select(select) = &*query.body else { return None };
-    let GroupByExpr::Expressions(keys, _) = &select.group_by else { return None };
-    let selects_all = matches!(&select.from[..], [table] if table.joins.is_empty())
-        && keys.is_empty()
-        && select.projection == [SelectItem::Wildcard(WildcardAdditionalOptions::default())];
-    let width = if selects_all { table_width } else { select.projection.len() };
-    let fits = width >= WIDE_COLUMNS_MIN
-        && select.distinct.is_none()
-        && select.having.is_none()
-        && select.qualify.is_none()
-        && query.pipe_operators.is_empty()
-        && !has_subquery(&select.projection);
-    if !fits {
-        return None;
+pub(super) fn plan(
+    query: &Query,
+    planner: &SqlToRel<'_, Context<'_>>,
+    table_width: usize,
+) -> Option<LogicalPlan> {
+    let plan_one = |query: &Query, scope: &mut PlannerContext| {
+        let wide = WideSelect::of(query, table_width).and_then(|wide| {
+            let narrow =
+                planner.sql_statement_to_plan_with_context(Statement::Query(without_items(query)), scope);
+            wide.add_items(narrow.ok()?, &mut |item, input| planner.sql_to_expr(item, input, scope))
+        });
+        wide.or_else(|| {
+            planner.sql_statement_to_plan_with_context(Statement::Query(Box::new(query.clone())), scope).ok()
+        })
+    };
+    let is_wide = |query: &Query| WideSelect::of(query, table_width).is_some();
+    let has_wide_with = query.with.as_ref().is_some_and(|with| {
+        !with.recursive
+            && with.cte_tables.iter().all(|table| table.alias.columns.is_empty())
+            && with.cte_tables.iter().any(|table| is_wide(&table.query))
+    });
+    let mut scope = PlannerContext::new();
+    if !has_wide_with {
+        return if is_wide(query) { plan_one(query, &mut scope) } else { None };
     }
-    let order = match query.order_by.as_ref().map(|order| (&order.kind, &order.interpolate)) {
-        None => &[][..],
-        Some((OrderByKind::Expressions(order), None)) => &order[..],
-        Some(_) => return None,
-    };
-    let narrow = planner.sql_statement_to_plan(without_items(query)).ok()?;
-    let widen = |narrow: &LogicalPlan| {
-        let LogicalPlan::Projection(Projection { input, .. }) = narrow else { return None };
-        let projection = match selects_all {
-            true => Projection::new_from_schema(Arc::clone(input), Arc::clone(input.schema())),
-            false => project(&select.projection, input, !keys.is_empty(), planner)?,
-        };
-        sorted(LogicalPlan::Projection(projection), order)
-    };
-    match narrow {
-        LogicalPlan::Limit(mut limit) => {
-            limit.input = Arc::new(widen(&limit.input)?);
-            Some(LogicalPlan::Limit(limit))
+    let mut body = query.clone();
+    for table in body.with.take()?.cte_tables {
+        let name = table.alias.name.value;
+        if scope.contains_cte(&name) {
+            return None;
         }
-        other => widen(&other),
+        let named = subquery_alias(plan_one(&table.query, &mut scope)?, TableReference::bare(name.as_str()));
+        scope.insert_cte(name, named.ok()?);
+    }
+    plan_one(&body, &mut scope)
+}
+
+/// Plans the subqueries in `FROM` that have long select lists.
+#[derive(Debug)]
+pub(super) struct WideSubqueries {
+    pub table_width: usize,
+    /// A subquery that does not fit is planned twice, which must not repeat at each level of nesting.
+    pub has_failed: AtomicBool,
+}
+
+impl RelationPlanner for WideSubqueries {
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if let TableFactor::Derived { lateral: false, subquery, alias, sample: None } = &relation
+            && !self.has_failed.load(Ordering::Relaxed)
+            && let Some(wide) = WideSelect::of(subquery, self.table_width)
+        {
+            let narrow = TableFactor::Derived {
+                lateral: false,
+                subquery: without_items(subquery),
+                alias: None,
+                sample: None,
+            };
+            if let Ok(narrow) = context.plan(narrow)
+                && let Some(plan) =
+                    wide.add_items(narrow, &mut |item, input| context.sql_to_expr(item, input))
+            {
+                return Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias.clone()))));
+            }
+            self.has_failed.store(true, Ordering::Relaxed);
+        }
+        Ok(RelationPlanning::Original(Box::new(relation)))
+    }
+}
+
+/// A query whose select list is long, and is read by no clause but `ORDER BY`.
+struct WideSelect<'a> {
+    select: &'a Select,
+    selects_all: bool,
+    has_keys: bool,
+    order: &'a [OrderByExpr],
+}
+
+impl<'a> WideSelect<'a> {
+    fn of(query: &'a Query, table_width: usize) -> Option<Self> {
+        let SetExpr::Select(select) = &*query.body else { return None };
+        let GroupByExpr::Expressions(keys, _) = &select.group_by else { return None };
+        let selects_all = matches!(&select.from[..], [table] if table.joins.is_empty())
+            && keys.is_empty()
+            && select.projection == [SelectItem::Wildcard(WildcardAdditionalOptions::default())];
+        let width = if selects_all { table_width } else { select.projection.len() };
+        let fits = width >= WIDE_COLUMNS_MIN
+            && select.distinct.is_none()
+            && select.having.is_none()
+            && select.qualify.is_none()
+            && query.pipe_operators.is_empty()
+            && !has_subquery(&select.projection);
+        let order = match query.order_by.as_ref().map(|order| (&order.kind, &order.interpolate)) {
+            None => &[][..],
+            Some((OrderByKind::Expressions(order), None)) => &order[..],
+            Some(_) => return None,
+        };
+        fits.then_some(Self { select, selects_all, has_keys: !keys.is_empty(), order })
+    }
+
+    /// `narrow` is the plan of the query [without its items](without_items).
+    fn add_items(&self, narrow: LogicalPlan, planner: PlanItem<'_>) -> Option<LogicalPlan> {
+        let projection = match narrow {
+            LogicalPlan::Limit(mut limit) => {
+                limit.input = Arc::new(self.add_items(Arc::unwrap_or_clone(limit.input), planner)?);
+                return Some(LogicalPlan::Limit(limit));
+            }
+            LogicalPlan::Projection(Projection { input, .. }) => match self.selects_all {
+                true => Projection::new_from_schema(Arc::clone(&input), Arc::clone(input.schema())),
+                false => project(&self.select.projection, &input, self.has_keys, planner)?,
+            },
+            _ => return None,
+        };
+        sorted(LogicalPlan::Projection(projection), self.order)
     }
 }
 
@@ -82,14 +171,14 @@ impl ast::Visitor for Subqueries {
     }
 }
 
-fn without_items(query: &Query) -> Statement {
+fn without_items(query: &Query) -> Box<Query> {
     let mut query = Box::new(query.clone());
     query.order_by = None;
     if let SetExpr::Select(select) = &mut *query.body {
         let one = ast::Expr::value(Value::Number("1".to_owned(), false));
         select.projection = vec![SelectItem::UnnamedExpr(one)];
     }
-    Statement::Query(query)
+    query
 }
 
 /// Computes the items over `input`, which is an aggregation without calls if the query `has_keys`.
@@ -97,7 +186,7 @@ fn project(
     items: &[SelectItem],
     input: &Arc<LogicalPlan>,
     has_keys: bool,
-    planner: &Planner<'_, '_>,
+    planner: PlanItem<'_>,
 ) -> Option<Projection> {
     let (rows, keys) = match input.as_ref() {
         _ if !has_keys => (input, &[][..]),
@@ -119,18 +208,20 @@ fn project(
     Projection::try_new(values, Arc::new(LogicalPlan::Aggregate(groups))).ok()
 }
 
-fn value_of(item: &SelectItem, input: &DFSchema, planner: &Planner<'_, '_>) -> Option<Expr> {
+fn value_of(item: &SelectItem, input: &DFSchema, planner: PlanItem<'_>) -> Option<Expr> {
     let (expr, alias) = match item {
         SelectItem::UnnamedExpr(expr) => (expr, None),
         SelectItem::ExprWithAlias { expr, alias } => (expr, Some(&alias.value)),
         _ => return None,
     };
-    let value = planner.sql_to_expr(expr.clone(), input, &mut PlannerContext::new()).ok()?;
+    let value = planner(expr.clone(), input).ok()?;
     let needs_more = value.exists(|part| {
         Ok(match part {
             // The columns of tables have a qualifier, unless their name is ambiguous.
             Expr::Column(column) => column.relation.is_none(),
-            other => matches!(other, Expr::WindowFunction(_) | Expr::Unnest(_)),
+            other => {
+                matches!(other, Expr::WindowFunction(_) | Expr::Unnest(_) | Expr::OuterReferenceColumn(..))
+            }
         })
     });
     if needs_more.ok()? {

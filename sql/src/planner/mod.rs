@@ -15,7 +15,6 @@ mod growth;
 mod joins;
 mod key_edges;
 mod linear_sums;
-mod single_pass;
 mod match_recognize;
 mod moving_aggregates;
 mod anti_joins;

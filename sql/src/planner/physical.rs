@@ -35,10 +35,11 @@ use super::{
     linear_sums, match_recognize, moving_aggregates, nested_pruning, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
     shared_queries::SharedQueries,
-    single_pass, volatile_operands,
+    volatile_operands,
 };
 use crate::{
-    bind::{BoundOperator, WIDE_COLUMNS_MIN},
+    bind::BoundOperator,
+    passes::{self, WIDE_COLUMNS_MIN},
     window,
 };
 
@@ -134,32 +135,27 @@ pub(super) fn optimized(plan: LogicalPlan, state: &SessionState) -> Result<Logic
     recursion::lower(nested_pruning::prune(read_fields::push_into_scans(plan)?)?)
 }
 
-fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+fn optimize(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     volatile_operands::lower(apply_rules(plan, state)?)
 }
 
-fn apply_rules(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-    if single_pass::is_enough(plan)? {
-        let mut state = state.clone();
-        state.config_mut().options_mut().optimizer.max_passes = 1;
-        return state.optimize(plan);
-    }
-    if recursion::find(plan)?.is_none() {
-        return state.optimize(plan);
+fn apply_rules(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    if recursion::find(&plan)?.is_none() {
+        return passes::optimize(plan, state);
     }
     // As a join, a scalar subquery in a recursive term becomes one of its static inputs.
     let mut state = state.clone();
     state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
-    state.optimize(plan)
+    passes::optimize(plan, &state)
 }
 
 fn optimize_with_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     let given = state.config().get_extension::<Options>();
     if given.is_some_and(|given| given.get(&options::OPTIMIZER_ENABLED).is_ok_and(|is_enabled| !is_enabled)) {
-        return optimize(&plan, state);
+        return optimize(plan, state);
     }
     let plan = linear_sums::lower(percentiles::lower(without_wide_identity(plan), state)?, state)?;
-    let plan = anti_joins::lower(optimize(&plan, state)?)?;
+    let plan = anti_joins::lower(optimize(plan, state)?)?;
     distinct_aggregates::lower(plan, state)
 }
 

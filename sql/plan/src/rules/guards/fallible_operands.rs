@@ -21,6 +21,7 @@ use super::{
     lenient::lenient_copy,
 };
 use crate::{
+    bare_expr::unaliased,
     fallible::is_fallible,
     tree::{LogicalTree as _, Tree as _},
 };
@@ -54,7 +55,7 @@ fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let rewrite: fn(Expr, &DFSchema) -> Result<Transformed<Expr>> = match &node {
         LogicalPlan::Filter(_) if has_join()? => add_lenient_copies,
         LogicalPlan::Join(join) if join.on.is_empty() && !join.null_aware => add_lenient_copies,
-        LogicalPlan::Aggregate(_) => filter_arguments,
+        LogicalPlan::Aggregate(groups) if groups.aggr_expr.iter().any(has_clauses) => filter_arguments,
         LogicalPlan::Sort(_) | LogicalPlan::Window(_) => logic_as_case,
         _ => return Ok(Transformed::no(node)),
     };
@@ -81,6 +82,12 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
     }
     let has_copies = !copies.is_empty();
     Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
+}
+
+/// Returns whether an aggregate call may have `FILTER` or `ORDER BY`.
+fn has_clauses(call: &Expr) -> bool {
+    let Expr::AggregateFunction(call) = unaliased(call) else { return true };
+    call.params.filter.is_some() || !call.params.order_by.is_empty()
 }
 
 /// An aggregate computes its arguments before it applies its `FILTER`.

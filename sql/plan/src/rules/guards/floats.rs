@@ -70,6 +70,7 @@ fn convert(plan: LogicalPlan, scope: CanonicalFloats) -> Result<Transformed<Logi
         })?;
         Ok(match expr.data {
             Expr::GroupingSet(sets) => Transformed::no(Expr::GroupingSet(sets)),
+            expr if !converter.is_changed => Transformed::no(expr),
             expr => Transformed::no(name.restore(expr)),
         })
     });

@@ -74,7 +74,8 @@ impl SoundSimplifications {
 }
 
 fn is_candidate(expr: &Expr) -> bool {
-    matches!(expr, Expr::Case(_) | Expr::ScalarSubquery(_))
+    matches!(expr, Expr::ScalarSubquery(_))
+        || matches!(expr, Expr::Case(_)) && expr.exists(may_fail).unwrap_or(true)
         || matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::Modulo | Operator::BitwiseXor, .. }))
         || expr.is_volatile_node()
 }
@@ -133,14 +134,15 @@ fn keep_branches_and_nulls(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
     }
 }
 
+fn may_fail(part: &Expr) -> Result<bool> {
+    Ok(matches!(
+        part,
+        Expr::ScalarFunction(_)
+            | Expr::BinaryExpr(BinaryExpr { op: Operator::Divide | Operator::Modulo, .. })
+    ))
+}
+
 fn has_fallible_boolean_branch(case: &Case, schema: &DFSchema) -> bool {
-    let may_fail = |part: &Expr| {
-        Ok(matches!(
-            part,
-            Expr::ScalarFunction(_)
-                | Expr::BinaryExpr(BinaryExpr { op: Operator::Divide | Operator::Modulo, .. })
-        ))
-    };
     let is_boolean =
         |(_, then): &(_, Box<Expr>)| then.get_type(schema).is_ok_and(|found| found == DataType::Boolean);
     // The first condition is evaluated for all rows in any case.
