@@ -1,5 +1,5 @@
-//! Moves runs to keyed state: at a checkpoint, when they fill their buffer, and before one of their sessions may
-//! close, which is about once in a gap.
+//! Moves runs to keyed state: at most checkpoints, when they fill their buffer, and before one of their
+//! sessions may close, which is about once in a gap.
 //!
 //! In the last case, the sessions of new keys wait in a queue until the next flush. Short sessions close before
 //! that, and so never cost an entry and a timer.
@@ -12,13 +12,13 @@ use super::{
     operator::{STEP_BYTES, SessionWindows},
     runs::Runs,
     sessions::{Session, UNPAGED_BYTES_MAX},
-    store::{Detached, STEP_KEYS, SessionRows},
+    store::{DetachedSessions, STEP_KEYS, SessionRows},
     stored_key::{StoredKey, stored_keys},
 };
 
 /// Which runs go to keyed state.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Flush {
+pub enum FlushMode {
     All,
     KeepNewSessions,
 }
@@ -33,7 +33,7 @@ impl SessionWindows {
         if bytes > self.shape.buffer_bytes
             || self.buffer_memory.try_resize(bytes + self.unstored_bytes).is_err()
         {
-            self.flush(Flush::All)?;
+            self.flush(FlushMode::All)?;
         }
         Ok(())
     }
@@ -44,9 +44,10 @@ impl SessionWindows {
     }
 
     /// Empties the buffer of runs.
-    pub(super) fn flush(&mut self, flush: Flush) -> Result<()> {
+    pub(super) fn flush(&mut self, flush: FlushMode) -> Result<()> {
         let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
         let flushed = std::mem::replace(&mut self.runs, empty);
+        self.checkpoints_buffer = flush == FlushMode::KeepNewSessions;
         self.buffer_memory.free();
         self.store_unstored()?;
         if flushed.all.is_empty() {
@@ -54,7 +55,7 @@ impl SessionWindows {
         }
         let contents = self.content.take(flushed.all.len())?;
         // A key's runs all go the same way, so that its sessions get their ids in order.
-        let mut is_stored = vec![flush == Flush::All; flushed.keys.count()];
+        let mut is_stored = vec![flush == FlushMode::All; flushed.keys.count()];
         for (run, rows) in flushed.all.iter().zip(&contents) {
             is_stored[run.key as usize] |=
                 rows.bytes().len() > UNPAGED_BYTES_MAX || !flushed.are_separate(run.key);
@@ -73,8 +74,8 @@ impl SessionWindows {
                     self.unstored.push_back((key, Session::new(run.first_ms, run.last_ms, rows)));
                     continue;
                 }
-                let added = self.store.add(&key, run.first_ms..=run.last_ms, &rows);
-                if added.has_grown && self.content.kernel().is_some() {
+                let has_grown = self.store.add(&key, run.first_ms..=run.last_ms, rows);
+                if has_grown && self.content.kernel().is_some() {
                     grown.push((key, run.first_ms));
                 }
             }
@@ -88,14 +89,14 @@ impl SessionWindows {
     }
 
     /// Merges the partial aggregates of each session into one, and puts that back.
-    fn compact(&mut self, mut grown: Detached) -> Result<()> {
+    fn compact(&mut self, mut grown: DetachedSessions) -> Result<()> {
         while let Some(kernel) = self.content.kernel().filter(|_| !grown.is_empty()) {
             let SessionRows { sessions, columns, row_sessions } =
                 self.store.read(&mut grown, STEP_BYTES, false)?;
             let states =
                 encoded_states(merged(kernel, &columns, &row_sessions, sessions.len())?, sessions.len())?;
             self.store.state.load(&Vec::from_iter(sessions.iter().map(|(key, _)| key.clone())))?;
-            for ((key, session), rows) in sessions.iter().zip(&states) {
+            for ((key, session), rows) in sessions.iter().zip(states) {
                 self.store.add(key, session.first_ms..=session.last_ms, rows);
             }
             self.store.state.fit_memory()?;
@@ -105,7 +106,7 @@ impl SessionWindows {
 }
 
 /// Sorts sessions by their ends, and then by their starts.
-pub fn sort_by_end(sessions: &mut Detached) {
+pub fn sort_by_end(sessions: &mut DetachedSessions) {
     let times = |(_, session): &(StoredKey, Session)| (session.last_ms, session.first_ms);
     if !sessions.iter().map(times).is_sorted() {
         sessions.make_contiguous().sort_by_cached_key(times);
