@@ -24,9 +24,8 @@ use thalweg_connector_core::{
     source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
-    CheckpointId, EdgeId, FailureKind, TaskDescriptor, VertexOutput,
+    CheckpointId, EdgeId, FailureKind, TaskDescriptor,
     checkpoint::{Barrier, Manifest, SubtaskSnapshot},
-    exchange::Partitioning,
     fetch_interval,
     options::{self, Key, Value},
     task::TaskSplits,
@@ -59,6 +58,7 @@ use crate::{
     batch::lower_frame_offsets,
     counters::TaskCounters,
     exchange::{
+        credit::RowWindow,
         event::{Event, Signal},
         input_gate::InputGates,
     },
@@ -386,7 +386,6 @@ impl InputOpener<'_> {
         let timing = Timing {
             idle_timeout: (!idle.is_zero()).then_some(idle),
             rows_per_second: (rate > 0).then_some(rate),
-            first_rows: first_rows(self.descriptor, &self.context),
             full_rows: self.context.session_config().batch_size(),
         };
         let batch_rows = timing.batch_rows();
@@ -410,9 +409,7 @@ impl InputOpener<'_> {
     }
 
     fn fetch_interval(&self) -> Result<Duration, TaskError> {
-        let is_shuffled = *self.descriptor.output == VertexOutput::Edges
-            && self.descriptor.outputs.iter().all(|edge| !matches!(edge.partitioning, Partitioning::Forward));
-        let interval = fetch_interval::of(&self.descriptor.options, is_shuffled);
+        let interval = fetch_interval::of(&self.descriptor.options, self.descriptor.attempt.subtask.vertex);
         interval.map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))
     }
 
@@ -497,11 +494,10 @@ impl InputOpener<'_> {
     ) -> Result<Producers, TaskError> {
         let schema: SchemaRef =
             codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
-        let first_rows = Some(first_rows(self.descriptor, &self.context));
+        let window = Some(RowWindow::default());
         let mut producers = Vec::new();
         for edge in edges {
-            producers
-                .extend(gates.events(*edge, &schema, first_rows)?.into_iter().map(|events| (side, events)));
+            producers.extend(gates.events(*edge, &schema, window)?.into_iter().map(|events| (side, events)));
         }
         Ok(producers)
     }
