@@ -20,7 +20,7 @@ use thalweg_graph::{
     options::{self, MemorySize},
 };
 use thalweg_plan::Target;
-use thalweg_process::{executable_pages, memory, resident};
+use thalweg_process::{memory, resident};
 use thalweg_rpc::Session as RpcSession;
 use thalweg_scheduler::{
     DispatcherHandle, JobManager, JobManagerConfig, JobSummary, PageFiles, SavepointRequest, SavepointStatus,
@@ -69,7 +69,6 @@ impl Embedded {
                 ..WorkerConfig::from_options(&without_peers(options), HOST)?
             };
             resident::limit_to(config.memory_bytes);
-            executable_pages::unmap_periodically();
             let connectors = connectors::open_for(&connectors::with_user_code(options), &config)?;
             let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
             let committer = Arc::new(TableCommitter::new(connectors.clone()));

@@ -18,7 +18,7 @@ use thalweg_adapters::{
     table_committer::TableCommitter,
 };
 use thalweg_graph::{Options, WorkerId, options};
-use thalweg_process::{executable_pages, host, interrupt::Shutdown, resident};
+use thalweg_process::{host, interrupt::Shutdown, resident};
 use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, OptionalSensor, PageFiles};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
@@ -96,7 +96,6 @@ pub async fn start_worker(
     job_managers: Vec<String>,
 ) -> Result<Worker> {
     resident::limit_to(config.memory_bytes);
-    executable_pages::unmap_periodically();
     let connectors = connectors::open_for(options, &config)?;
     let start = |config| {
         Worker::start(config, Arc::clone(&connectors), LeaderLink::Remote { addresses: job_managers.clone() })

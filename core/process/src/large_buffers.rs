@@ -6,13 +6,13 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 
 #[cfg(target_os = "linux")]
-use crate::{resident::before_allocating, small_blocks::SizeClass};
+use crate::resident::before_allocating;
 
 /// Smaller buffers come from the heap. This is the highest mmap threshold that glibc accepts.
 #[cfg(any(target_os = "linux", test))]
 pub(crate) const MAPPED_BYTES_MIN: usize = 32 << 20;
 
-/// Maps large buffers directly, reuses small blocks within a thread, and passes the rest to the system allocator.
+/// Maps large buffers directly and passes the rest to the system allocator.
 pub struct LargeBuffers;
 
 #[cfg(not(target_os = "linux"))]
@@ -90,16 +90,11 @@ fn is_mapped(bytes: usize, align: usize) -> bool {
     bytes >= MAPPED_BYTES_MIN && align <= mapped::PAGE_BYTES
 }
 
-// The methods are not inlined, because link-time optimisation would copy them to every allocation.
 // SAFETY: the layout alone picks the allocator, and a buffer is freed with the layout it was allocated with.
 #[cfg(target_os = "linux")]
 unsafe impl GlobalAlloc for LargeBuffers {
-    #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         before_allocating(layout.size());
-        if let Some(class) = SizeClass::of(layout.size(), layout.align()) {
-            return class.allocate();
-        }
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
@@ -107,17 +102,8 @@ unsafe impl GlobalAlloc for LargeBuffers {
         unsafe { System.alloc(layout) }
     }
 
-    #[inline(never)]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         before_allocating(layout.size());
-        if let Some(class) = SizeClass::of(layout.size(), layout.align()) {
-            let block = class.allocate();
-            if !block.is_null() {
-                // SAFETY: the block has at least this size.
-                unsafe { block.write_bytes(0, layout.size()) };
-            }
-            return block;
-        }
         if is_mapped(layout.size(), layout.align()) {
             return mapped::map(layout.size());
         }
@@ -125,12 +111,7 @@ unsafe impl GlobalAlloc for LargeBuffers {
         unsafe { System.alloc_zeroed(layout) }
     }
 
-    #[inline(never)]
     unsafe fn dealloc(&self, buffer: *mut u8, layout: Layout) {
-        if let Some(class) = SizeClass::of(layout.size(), layout.align()) {
-            // SAFETY: a buffer of this layout is a block of this class.
-            return unsafe { class.free(buffer) };
-        }
         if is_mapped(layout.size(), layout.align()) {
             // SAFETY: a buffer of this size is from `map` or `remap`.
             return unsafe { mapped::unmap(buffer, layout.size()) };
@@ -139,21 +120,13 @@ unsafe impl GlobalAlloc for LargeBuffers {
         unsafe { System.dealloc(buffer, layout) }
     }
 
-    #[inline(never)]
     unsafe fn realloc(&self, buffer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
         before_allocating(bytes.saturating_sub(layout.size()));
-        let before = SizeClass::of(layout.size(), layout.align());
-        let after = SizeClass::of(bytes, layout.align());
-        if before.is_some() && before == after {
-            return buffer;
-        }
         match (is_mapped(layout.size(), layout.align()), is_mapped(bytes, layout.align())) {
             // SAFETY: a buffer of this size is from `map` or `remap`.
             (true, true) => unsafe { mapped::remap(buffer, layout.size(), bytes) },
             // SAFETY: the caller upholds the `GlobalAlloc` contract.
-            (false, false) if before.is_none() && after.is_none() => unsafe {
-                System.realloc(buffer, layout, bytes)
-            },
+            (false, false) => unsafe { System.realloc(buffer, layout, bytes) },
             // SAFETY: the caller guarantees that `bytes` does not overflow when rounded up to the alignment.
             // The copy fits in both buffers.
             _ => unsafe {
@@ -190,29 +163,6 @@ mod tests {
                 assert!((0..1000).all(|at| buffer.add(at).read() == at as u8), "{pair:?}");
             }
             LargeBuffers.dealloc(buffer, layout(sizes[sizes.len() - 1]));
-        }
-    }
-
-    #[test]
-    fn small_blocks_are_zeroed_and_keep_their_bytes_at_any_size() {
-        for align in [1, 16, 64] {
-            let layout = |bytes| Layout::from_size_align(bytes, align).unwrap();
-            for before in 1..1100 {
-                for after in [1, before + 1, 2 * before] {
-                    // SAFETY: all accesses are in bounds, and the block is freed with its final layout.
-                    unsafe {
-                        let block = LargeBuffers.alloc_zeroed(layout(before));
-                        assert_eq!(std::slice::from_raw_parts(block, before), &[0; 1100][..before]);
-                        block.write_bytes(7, before);
-                        let block = LargeBuffers.realloc(block, layout(before), after);
-                        let kept = before.min(after);
-                        assert_eq!(std::slice::from_raw_parts(block, kept), &[7; 1100][..kept]);
-                        assert_eq!(block.addr() % align, 0);
-                        block.write_bytes(9, after);
-                        LargeBuffers.dealloc(block, layout(after));
-                    }
-                }
-            }
         }
     }
 

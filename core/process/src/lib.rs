@@ -2,9 +2,6 @@
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
-#[cfg(target_os = "linux")]
-mod small_blocks;
-pub mod executable_pages;
 pub mod resident;
 pub mod large_buffers;
 pub mod memory;

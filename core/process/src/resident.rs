@@ -78,10 +78,6 @@ impl Limit {
         let lowest = self.lowest_bytes.fetch_min(resident, Relaxed);
         let expected = resident.saturating_add(bytes);
         let is_near = expected > self.bytes - self.bytes / MARGIN_DIVISOR;
-        #[cfg(target_os = "linux")]
-        if is_near {
-            crate::small_blocks::release();
-        }
         if is_near && expected > lowest + self.bytes / GROWTH_DIVISOR {
             trim();
             self.lowest_bytes.store(self.resident_bytes().unwrap_or(resident), Relaxed);
