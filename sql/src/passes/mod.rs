@@ -4,7 +4,6 @@
 
 mod survey;
 mod wide_coercion;
-mod disjoint_unions;
 
 use std::sync::Arc;
 
@@ -43,10 +42,6 @@ pub(crate) fn optimize(plan: LogicalPlan, state: &SessionState) -> Result<Logica
     let survey = Survey::of(&plan)?;
     let mut rules = state.optimizers().to_vec();
     rules.retain(|rule| survey.needs(rule.name()));
-    // Here constants are folded, and conditions have not moved yet.
-    if let Some(at) = rules.iter().position(|rule| rule.name() == "eliminate_filter") {
-        rules.insert(at, Arc::new(disjoint_unions::DisjointUnions));
-    }
     let mut optimizer = Optimizer::with_rules(rules);
     if survey.needs_one_pass() {
         let mut once = state.clone();
