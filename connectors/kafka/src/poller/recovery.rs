@@ -123,7 +123,7 @@ impl Poller {
         self.logs.push(SplitLog { split: number, topic_id: self.partitions[number].topic_id, log });
     }
 
-    /// Looks for the partitions' leaders again. Fails if one of them has been unreadable for the API timeout.
+    /// Looks for the partitions' leaders again. Fails if one is gone or refused, or all stay unreachable.
     pub(super) async fn retry_or_fail(&mut self, numbers: Vec<usize>, error: KrafkaError) -> Result<()> {
         if numbers.iter().any(|number| !self.partitions[*number].is_failing) {
             tracing::warn!(%error, "retrying a read from Kafka");
@@ -133,7 +133,11 @@ impl Poller {
             let partition = &mut self.partitions[*number];
             partition.is_failing && partition.retries.end_with(&error, limit, Instant::now())
         });
-        if is_exhausted {
+        // A partition without replicas is offline for as long as its broker restarts, and loses nothing by that.
+        let is_partial_outage = error.is_retriable()
+            && !is_missing(&error)
+            && self.partitions.iter().any(|partition| !partition.is_failing && partition.stop.is_none());
+        if is_exhausted && !is_partial_outage {
             if is_missing(&error) {
                 topics::partitions(&self.client, &self.options.topics).await?;
             }
