@@ -28,7 +28,7 @@ use tokio::{sync::mpsc::error::TryRecvError, time::Instant};
 use super::{
     cache::{Found, KeyCache},
     channels::{LookupChannels, LookupRequest, LookupResponse},
-    plan::LookupPlan,
+    plan::{BATCH_MATCHES, LookupPlan},
     row_limit::RowLimit,
     waiting::{PendingBatch, Stage},
 };
@@ -82,7 +82,9 @@ pub struct LookupJoinByKey {
     key_encoder: RowConverter,
     row_encoder: RowConverter,
     cache: Option<KeyCache>,
-    queue: VecDeque<Entry>,
+    queue: VecDeque<QueuedInput>,
+    /// Whether the output has paused after a full batch.
+    has_ready_rows: bool,
     /// The number of batches in `queue`.
     batches: u32,
     bytes: usize,
@@ -100,7 +102,7 @@ pub struct LookupJoinByKey {
     counters: Arc<TaskCounters>,
 }
 
-enum Entry {
+enum QueuedInput {
     Rows(Box<PendingBatch>),
     Watermark(Watermark),
     Idle,
@@ -131,6 +133,7 @@ impl LookupJoinByKey {
             row_encoder,
             cache,
             queue: VecDeque::new(),
+            has_ready_rows: false,
             batches: 0,
             bytes: 0,
             row_limit: RowLimit::new(Instant::now()),
@@ -157,7 +160,7 @@ impl LookupJoinByKey {
         self.batches += 1;
         self.bytes += waiting.bytes;
         self.row_limit.queued(waiting.rows.num_rows());
-        self.queue.push_back(Entry::Rows(Box::new(waiting)));
+        self.queue.push_back(QueuedInput::Rows(Box::new(waiting)));
         Ok(())
     }
 
@@ -165,7 +168,7 @@ impl LookupJoinByKey {
     fn send_requests(&mut self) -> Result<()> {
         let now = Instant::now();
         for entry in &mut self.queue {
-            let Entry::Rows(waiting) = entry else { continue };
+            let QueuedInput::Rows(waiting) = entry else { continue };
             if waiting.stage != Stage::New {
                 continue;
             }
@@ -206,10 +209,11 @@ impl LookupJoinByKey {
 
     fn on_response(&mut self, response: LookupResponse) -> Result<()> {
         self.in_flight -= 1;
-        let is_requester = |entry: &Entry| matches!(entry, Entry::Rows(rows) if rows.stage == Stage::Requested(response.number));
+        let is_requester = |entry: &QueuedInput| matches!(entry, QueuedInput::Rows(rows) if rows.stage == Stage::Requested(response.number));
         let at = self.queue.iter().position(is_requester);
         let mut rows_by_key = self.group_by_key(response.rows?)?;
-        let Some((at, Entry::Rows(waiting))) = at.and_then(|at| Some((at, self.queue.get_mut(at)?))) else {
+        let Some((at, QueuedInput::Rows(waiting))) = at.and_then(|at| Some((at, self.queue.get_mut(at)?)))
+        else {
             return Err(DataFusionError::Internal("a lookup response matches no pending request".to_owned()));
         };
         waiting.stage = Stage::Complete;
@@ -234,7 +238,7 @@ impl LookupJoinByKey {
             **waiting = again;
             if ready.rows.num_rows() > 0 {
                 self.batches += 1;
-                self.queue.insert(at, Entry::Rows(Box::new(ready)));
+                self.queue.insert(at, QueuedInput::Rows(Box::new(ready)));
             }
         }
         Ok(())
@@ -257,40 +261,46 @@ impl LookupJoinByKey {
     /// Emits the queue entries that are ready, as far as the output order allows.
     fn emit_ready(&mut self, next: &mut Next<'_>) -> Result<()> {
         let mut at = 0;
-        while let Some(entry) = self.queue.get(at) {
+        let mut matches = 0;
+        self.has_ready_rows = false;
+        while let Some(entry) = self.queue.get_mut(at) {
             match entry {
-                Entry::Rows(waiting) if waiting.stage == Stage::Complete => {
-                    let joined = self.joined(waiting)?;
-                    self.batches -= 1;
-                    self.bytes -= waiting.bytes;
-                    self.row_limit.emitted(waiting.rows.num_rows(), Instant::now());
-                    self.queue.remove(at);
+                QueuedInput::Rows(waiting) if waiting.stage == Stage::Complete => {
+                    if matches >= BATCH_MATCHES {
+                        self.has_ready_rows = true;
+                        self.client.channels.woken.notify_one();
+                        break;
+                    }
+                    let (rows, pairs, found) = waiting.take_matches();
+                    matches += pairs.found.len();
+                    let columns = self.row_encoder.convert_rows(found.into_iter().map(OwnedRow::row))?;
+                    let table = RecordBatch::try_new(Arc::clone(&self.found.schema), columns)?;
+                    let joined = self.plan.join(&rows, pairs, &table)?;
+                    self.row_limit.emitted(rows.num_rows(), Instant::now());
+                    if waiting.rows.num_rows() == 0 {
+                        self.batches -= 1;
+                        self.bytes -= waiting.bytes;
+                        self.queue.remove(at);
+                    }
                     if let Some(joined) = joined {
                         next.rows(joined)?;
                     }
                 }
-                Entry::Rows(_) if self.client.async_lookup.in_order => break,
-                Entry::Rows(_) => at += 1,
+                QueuedInput::Rows(_) if self.client.async_lookup.in_order => break,
+                QueuedInput::Rows(_) => at += 1,
                 _ if at > 0 => break,
-                Entry::Watermark(watermark) => {
+                QueuedInput::Watermark(watermark) => {
                     let watermark = *watermark;
                     self.queue.pop_front();
                     next.watermark(watermark)?;
                 }
-                Entry::Idle => {
+                QueuedInput::Idle => {
                     self.queue.pop_front();
                     next.idle()?;
                 }
             }
         }
         self.reserve_memory()
-    }
-
-    fn joined(&self, waiting: &PendingBatch) -> Result<Option<RecordBatch>> {
-        let (pairs, found) = waiting.matches();
-        let columns = self.row_encoder.convert_rows(found.into_iter().map(OwnedRow::row))?;
-        let table = RecordBatch::try_new(Arc::clone(&self.found.schema), columns)?;
-        self.plan.join(&waiting.rows, pairs, &table)
     }
 
     /// Resizes the memory reservation, evicting cache entries if the pool is exhausted.
@@ -323,17 +333,27 @@ impl Operator for LookupJoinByKey {
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         // A watermark supersedes the watermarks and idle markers directly before it.
-        while matches!(self.queue.back(), Some(Entry::Watermark(_) | Entry::Idle)) {
+        while matches!(self.queue.back(), Some(QueuedInput::Watermark(_) | QueuedInput::Idle)) {
             self.queue.pop_back();
         }
-        self.queue.push_back(Entry::Watermark(watermark));
+        self.queue.push_back(QueuedInput::Watermark(watermark));
         self.emit_ready(next)
     }
 
     fn handle_idle(&mut self, next: &mut Next<'_>) -> Result<()> {
-        if !matches!(self.queue.back(), Some(Entry::Idle)) {
-            self.queue.push_back(Entry::Idle);
+        if !matches!(self.queue.back(), Some(QueuedInput::Idle)) {
+            self.queue.push_back(QueuedInput::Idle);
         }
+        self.emit_ready(next)
+    }
+
+    fn has_more(&self) -> bool {
+        self.has_ready_rows
+    }
+
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        // The chain polls neither this join nor those before it while output is pending.
+        self.client.channels.woken.notify_one();
         self.emit_ready(next)
     }
 
@@ -364,7 +384,7 @@ impl Operator for LookupJoinByKey {
     fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
         for entry in &self.queue {
-            let Entry::Rows(waiting) = entry else { continue };
+            let QueuedInput::Rows(waiting) = entry else { continue };
             let count = waiting.rows.num_rows();
             let groups = match self.key_groups {
                 Some(groups) => key_groups(&evaluated(&self.plan.keys, &waiting.rows)?, count, groups)?,

@@ -220,3 +220,19 @@ fn misses_are_retried_and_delay_later_rows_only_in_ordered_mode() {
         assert!(harness.pending.is_empty() && harness.joined().contains(&vec![Some(5), Some(0), None, None]));
     }
 }
+
+#[test]
+fn many_matches_leave_in_bounded_batches_before_the_watermark() {
+    let rows: Vec<Row> = (0..300).map(|value| vec![Some(value % 2), Some(value)]).collect();
+    let settings = AsyncLookup { capacity: 2, timeout: Duration::from_secs(60), in_order: true, retry: None };
+    let mut harness = Harness::new(&settings, None);
+    harness.rows(&rows);
+    harness.call(|operator, next| operator.handle_watermark(Watermark(1), next).unwrap());
+    harness.respond(0, &rows);
+    assert!(harness.joined().len() < 9000);
+    while harness.operator.has_more() {
+        harness.call(|operator, next| operator.emit_more(next).unwrap());
+    }
+    assert_eq!(harness.joined(), nested_loop(&rows, &rows));
+    assert!(matches!(harness.out.last(), Some(Element::Watermark(_))) && !harness.operator.is_waiting());
+}

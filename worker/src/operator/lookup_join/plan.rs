@@ -11,11 +11,13 @@ use datafusion::{error::Result, physical_expr::PhysicalExpr};
 
 use crate::{evaluate::predicate::mask, operator::changelog};
 
+/// A batch of output ends with the input row that brings it to this many matches.
+pub const BATCH_MATCHES: usize = 8192;
+
 /// Pairs of an input row and a matching table row, sorted by input row.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Pairs {
-    /// Indices of the input rows.
-    pub async_lookup: Vec<u32>,
+pub struct LookupMatches {
+    pub input_rows: Vec<u32>,
     /// Indices of the table rows.
     pub found: Vec<u32>,
 }
@@ -36,15 +38,20 @@ pub struct LookupPlan {
 impl LookupPlan {
     /// Builds the joined rows for `pairs`, applying the filter and NULL padding. Returns `None` if there are
     /// no rows.
-    pub fn join(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Option<RecordBatch>> {
+    pub fn join(
+        &self,
+        rows: &RecordBatch,
+        pairs: LookupMatches,
+        table: &RecordBatch,
+    ) -> Result<Option<RecordBatch>> {
         let (rows, weights) = &changelog::split(rows)?;
         let pairs = self.filter_pairs(rows, pairs, table)?;
         if let Some(weights) = weights {
             return self.join_changes(rows, weights.values(), &pairs, table).map(Some);
         }
-        let Pairs { async_lookup, found } = pairs;
+        let LookupMatches { input_rows, found } = pairs;
         let mut found: Vec<Option<u32>> = found.into_iter().map(Some).collect();
-        let mut all = async_lookup;
+        let mut all = input_rows;
         if self.keeps_all {
             (all, found) = padded(rows.num_rows() as u32, &all, &found);
         }
@@ -60,70 +67,74 @@ impl LookupPlan {
         &self,
         rows: &RecordBatch,
         weights: &[i64],
-        pairs: &Pairs,
+        pairs: &LookupMatches,
         table: &RecordBatch,
     ) -> Result<RecordBatch> {
-        let (mut async_lookup, mut found, mut counts, mut first) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        let (mut input_rows, mut found, mut counts, mut first) = (Vec::new(), Vec::new(), Vec::new(), 0);
         for (row, weight) in (0..).zip(weights) {
-            let end = first
-                + pairs.async_lookup[first..].iter().take_while(|async_lookup| **async_lookup == row).count();
+            let end = first + pairs.input_rows[first..].iter().take_while(|other| **other == row).count();
             let matches = if *weight > 0 { &pairs.found[first..end] } else { &[] };
             for _ in 0..weight.abs() {
                 found.extend((0..matches.len().max(1)).map(|at| matches.get(at).copied()));
             }
-            async_lookup.resize(found.len(), row);
+            input_rows.resize(found.len(), row);
             counts.resize(found.len(), matches.len() as u64);
             first = end;
         }
-        let mut columns = self.joined(rows, &async_lookup, found, table)?.columns().to_vec();
+        let mut columns = self.joined(rows, &input_rows, found, table)?.columns().to_vec();
         columns.push(Arc::new(UInt64Array::from(counts)));
-        let signs = async_lookup.iter().map(|row| weights[*row as usize].signum());
+        let signs = input_rows.iter().map(|row| weights[*row as usize].signum());
         changelog::batch(&self.schema, columns, signs.collect())
     }
 
     fn joined(
         &self,
         rows: &RecordBatch,
-        async_lookup: &[u32],
+        input_rows: &[u32],
         found: Vec<Option<u32>>,
         table: &RecordBatch,
     ) -> Result<RecordBatch> {
-        let is_all = async_lookup.len() == rows.num_rows()
-            && async_lookup.iter().enumerate().all(|(at, row)| at as u32 == *row);
-        let async_lookup = UInt32Array::from(async_lookup.to_vec());
+        let is_all = input_rows.len() == rows.num_rows()
+            && input_rows.iter().enumerate().all(|(at, row)| at as u32 == *row);
+        let input_rows = UInt32Array::from(input_rows.to_vec());
         let own = rows.columns().iter().map(|column| match is_all {
             true => Ok(Arc::clone(column)),
-            false => Ok(take(column, &async_lookup, None)?),
+            false => Ok(take(column, &input_rows, None)?),
         });
         let mut columns = own.collect::<Result<Vec<ArrayRef>>>()?;
         let found = UInt32Array::from(found);
         for column in table.columns() {
             columns.push(take(column, &found, None)?);
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(async_lookup.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(input_rows.len()));
         let schema = Arc::new(Schema::new(&self.schema.fields()[..columns.len()]));
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
 
     /// Returns the pairs that pass the filter.
-    fn filter_pairs(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Pairs> {
+    fn filter_pairs(
+        &self,
+        rows: &RecordBatch,
+        pairs: LookupMatches,
+        table: &RecordBatch,
+    ) -> Result<LookupMatches> {
         let Some(filter) = &self.filter else { return Ok(pairs) };
         let found = pairs.found.iter().copied().map(Some).collect();
-        let mask = mask(filter, &self.joined(rows, &pairs.async_lookup, found, table)?)?;
+        let mask = mask(filter, &self.joined(rows, &pairs.input_rows, found, table)?)?;
         let held = |of: &[u32]| {
             of.iter().zip(mask.values()).filter(|(_, holds)| *holds).map(|(row, _)| *row).collect()
         };
-        Ok(Pairs { async_lookup: held(&pairs.async_lookup), found: held(&pairs.found) })
+        Ok(LookupMatches { input_rows: held(&pairs.input_rows), found: held(&pairs.found) })
     }
 }
 
 /// Adds a pair with `None` for each unmatched input row, preserving the input order.
-fn padded(rows: u32, async_lookup: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
+fn padded(rows: u32, input_rows: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
     let (mut all, mut match_counts) = (Vec::with_capacity(rows as usize), Vec::with_capacity(rows as usize));
     let mut at = 0;
     for row in 0..rows {
         let first = at;
-        while async_lookup.get(at) == Some(&row) {
+        while input_rows.get(at) == Some(&row) {
             all.push(row);
             match_counts.push(found[at]);
             at += 1;

@@ -13,7 +13,7 @@ use datafusion::{
 
 use std::{cmp::Ordering, sync::Arc};
 
-use super::plan::Pairs;
+use super::plan::{BATCH_MATCHES, LookupMatches};
 use crate::{evaluate::keys::evaluated, state::key_group::hashes};
 
 /// Ends a bucket's chain.
@@ -55,15 +55,17 @@ impl LookupTable {
         Ok(Self { rows, keys, first, next, hashes })
     }
 
-    /// Returns all matches for each row of `keys`.
-    pub fn find(&self, keys: &[ArrayRef], rows: usize) -> Result<Pairs> {
-        let mut pairs = Pairs::default();
+    /// Returns the matches of as many rows of `keys` as fill a batch, and the number of those rows.
+    pub fn find(&self, keys: &[ArrayRef], rows: usize) -> Result<(LookupMatches, usize)> {
+        let mut pairs = LookupMatches::default();
         let valid = validity(keys);
         let compare = keys.iter().zip(&self.keys);
-        let compare = compare
-            .map(|(async_lookup, own)| Ok(make_comparator(async_lookup, own, SortOptions::default())?));
+        let compare = compare.map(|(wanted, own)| Ok(make_comparator(wanted, own, SortOptions::default())?));
         let compare = compare.collect::<Result<Vec<_>>>()?;
         for (row, hash) in hashes(keys, rows)?.into_iter().enumerate() {
+            if pairs.found.len() >= BATCH_MATCHES {
+                return Ok((pairs, row));
+            }
             if valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
                 continue;
             }
@@ -71,13 +73,13 @@ impl LookupTable {
             while at != NONE {
                 let own = at as usize;
                 if self.hashes[own] == hash && compare.iter().all(|c| c(row, own) == Ordering::Equal) {
-                    pairs.async_lookup.push(row as u32);
+                    pairs.input_rows.push(row as u32);
                     pairs.found.push(at);
                 }
                 at = self.next[own];
             }
         }
-        Ok(pairs)
+        Ok((pairs, rows))
     }
 
     /// Returns the memory used by the rows and the index.

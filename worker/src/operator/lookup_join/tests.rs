@@ -119,3 +119,17 @@ fn a_retraction_takes_back_its_matches_although_the_table_has_changed() {
     assert_eq!(change(-1, &[]), [(10, -1), (20, -1)]);
     assert_eq!(change(-2, &[40]), [(10, -1), (20, -1), (30, -1)]);
 }
+
+#[test]
+fn many_matches_leave_in_bounded_batches() {
+    let rows: Vec<Row> = (0..300).map(|value| vec![Some(value % 2), Some(value)]).collect();
+    let Any::One(mut join) = join(false, false, watch::channel(table(&rows)).1) else { unreachable!() };
+    let mut out = Vec::new();
+    join.process_batch(table(&rows).rows.clone(), &mut Next::new(&mut [], &mut out)).unwrap();
+    assert!(rows_of(&out).len() < 9000);
+    while join.has_more() {
+        join.emit_more(&mut Next::new(&mut [], &mut out)).unwrap();
+    }
+    let joined = rows_of(&out);
+    assert!(joined.len() == 45_000 && joined.iter().all(|row| row[0] == row[2]));
+}

@@ -10,7 +10,11 @@ use arrow::{
 use datafusion::error::Result;
 use tokio::time::Instant;
 
-use super::{cache::Found, plan::Pairs, table::validity};
+use super::{
+    cache::Found,
+    plan::{BATCH_MATCHES, LookupMatches},
+    table::validity,
+};
 use crate::own_bytes::batch_bytes;
 
 /// The progress of a batch's lookup.
@@ -93,22 +97,29 @@ impl PendingBatch {
         unknown.map(|(position, _)| position as u32).collect()
     }
 
-    /// Returns the matching pairs and the table rows that they index.
-    pub fn matches(&self) -> (Pairs, Vec<&OwnedRow>) {
-        let (mut all, mut ranges) = (Vec::new(), Vec::with_capacity(self.lookups.len()));
-        for lookup in &self.lookups {
-            let start = all.len() as u32;
-            all.extend(lookup.found.iter().flat_map(|found| found.iter()));
-            ranges.push(start..all.len() as u32);
-        }
-        let mut pairs = Pairs::default();
-        for (row, key) in self.key_indices.iter().enumerate() {
-            for found in key.map_or(0..0, |key| ranges[key as usize].clone()) {
-                pairs.async_lookup.push(row as u32);
-                pairs.found.push(found);
+    /// Removes as many rows as fill a batch of output. Returns them, their matches, and the table rows that those index.
+    pub fn take_matches(&mut self) -> (RecordBatch, LookupMatches, Vec<&OwnedRow>) {
+        let mut table: Vec<&OwnedRow> = Vec::new();
+        let mut ranges = vec![None; self.lookups.len()];
+        let mut pairs = LookupMatches::default();
+        let mut count = 0;
+        while count < self.key_indices.len() && pairs.found.len() < BATCH_MATCHES {
+            if let Some(key) = self.key_indices[count] {
+                let lookup = &self.lookups[key as usize];
+                let (start, end) = *ranges[key as usize].get_or_insert_with(|| {
+                    let start = table.len() as u32;
+                    table.extend(lookup.found.iter().flat_map(|found| found.iter()));
+                    (start, table.len() as u32)
+                });
+                pairs.found.extend(start..end);
+                pairs.input_rows.resize(pairs.found.len(), count as u32);
             }
+            count += 1;
         }
-        (pairs, all)
+        self.key_indices.drain(..count);
+        let rows = self.rows.slice(0, count);
+        self.rows = self.rows.slice(count, self.key_indices.len());
+        (rows, pairs, table)
     }
 
     /// Splits the batch into rows that are ready and rows that wait for a retry. With `in_order`, all rows

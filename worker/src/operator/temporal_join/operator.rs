@@ -2,7 +2,7 @@
 //!
 //! A version is a right-side row that is valid from its event time until the next version of its key.
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
 use arrow::{
     array::{Array as _, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array},
@@ -57,6 +57,10 @@ pub struct TemporalJoin {
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
+    /// The rows that it has released from `left`, and that are not joined yet.
+    due: VecDeque<RecordBatch>,
+    /// Whether `left` may have more of them.
+    has_more_due: bool,
     memory: MemoryReservation,
 }
 
@@ -68,7 +72,16 @@ impl TemporalJoin {
         versions: Versions,
         memory: MemoryReservation,
     ) -> Self {
-        Self { plan, left, versions, progress: Progress::default(), pending_watermark: None, memory }
+        Self {
+            plan,
+            left,
+            versions,
+            progress: Progress::default(),
+            pending_watermark: None,
+            due: VecDeque::new(),
+            has_more_due: false,
+            memory,
+        }
     }
 
     /// Enables spilling of both sides. Returns `false` if the versions cannot be stored on disk; the left
@@ -176,6 +189,7 @@ impl PairOperator for TemporalJoin {
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
+        self.has_more_due = true;
         self.emit_more(next)
     }
 
@@ -186,16 +200,21 @@ impl PairOperator for TemporalJoin {
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
-        // Each call handles as many due rows as fit into memory: those up to the position `upto`.
-        if let Some(upto) = self.left.reach(ms)? {
-            for rows in self.left.take(upto)? {
-                self.versions.load(&rows, &evaluated(&self.plan.keys, &rows)?)?;
-                next.rows(self.joined(&rows)?)?;
-                self.reserve_or_spill()?;
-            }
-            if upto < SortPosition::end_of(ms) {
-                return Ok(());
-            }
+        // Each step takes as many due rows as fit into memory: those up to the position `upto`.
+        if self.due.is_empty()
+            && std::mem::take(&mut self.has_more_due)
+            && let Some(upto) = self.left.reach(ms)?
+        {
+            self.due = self.left.take(upto)?.into();
+            self.has_more_due = upto < SortPosition::end_of(ms);
+        }
+        if let Some(rows) = self.due.pop_front() {
+            self.versions.load(&rows, &evaluated(&self.plan.keys, &rows)?)?;
+            next.rows_in_parts(&self.joined(&rows)?)?;
+            self.reserve_or_spill()?;
+        }
+        if self.has_more_due || !self.due.is_empty() {
+            return Ok(());
         }
         self.pending_watermark = None;
         self.versions.forget_until(ms);

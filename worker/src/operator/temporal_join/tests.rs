@@ -19,10 +19,11 @@ use crate::{
     operator::{
         changelog,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
-        traits::Side,
+        traits::{Next, Side},
         two_sides::{LEFT, RIGHT},
     },
     state::{event_time_buffer::EventTimeBuffer, key_group::key_groups, local_disk::LocalDisk},
+    watermark::Watermark,
 };
 
 /// A key, a value and an event time.
@@ -158,4 +159,17 @@ fn a_version_is_valid_until_the_next_one_and_not_after_it_was_deleted() {
     for restored in run_restored(make, &inputs, key_group_of) {
         assert_eq!(restored, expected);
     }
+}
+
+#[test]
+fn a_watermark_releases_one_batch_at_a_time() {
+    let Any::Two(mut join) = join(false, false, false, None) else { unreachable!() };
+    let mut out = Vec::new();
+    let mut next = Next::new(&mut [], &mut out);
+    join.process_batch(Side::Right, batch(&columns(), &[[1, 1, 1]]), &mut next).unwrap();
+    for _ in 0..3 {
+        join.process_batch(Side::Left, batch(&columns(), &[[1, 1, 2]; 8192]), &mut next).unwrap();
+    }
+    join.handle_watermark(Watermark(2), &mut next).unwrap();
+    assert!(out.len() == 1 && join.has_more());
 }
