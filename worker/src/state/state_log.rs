@@ -14,6 +14,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
+use crate::own_bytes::batch_bytes;
 use crate::state::{
     ChunkId, Snapshot, StateChunk, StoredRows, key_group::key_groups, local_disk::LocalDisk,
     spilled::SpilledChunks,
@@ -21,6 +22,8 @@ use crate::state::{
 
 /// A log is too long when it has this many rows more than twice the live state.
 const SLACK_ROWS: usize = 16 << 10;
+/// A log is too large when it has this many bytes more than three times the live state.
+const SLACK_BYTES: usize = 16 << 20;
 
 /// Smaller batches are concatenated into chunks of up to eight times this size.
 const SMALL_ROWS: usize = 8 << 10;
@@ -42,6 +45,10 @@ pub struct StateLog {
     fresh: Vec<RecordBatch>,
     fresh_bytes: usize,
     rows: usize,
+    /// The size of the chunks that a restore would read, without a full copy from the local disk.
+    logged_bytes: usize,
+    /// The size of the last full copy, which can exceed that of the state in memory. `None` while one is due.
+    full_copy_bytes: Option<usize>,
 }
 
 impl StateLog {
@@ -57,6 +64,8 @@ impl StateLog {
             fresh: Vec::new(),
             fresh_bytes: 0,
             rows: 0,
+            logged_bytes: 0,
+            full_copy_bytes: Some(0),
         }
     }
 
@@ -88,6 +97,7 @@ impl StateLog {
     /// Appends a restored chunk that this job's checkpoint files already contain.
     pub fn restore(&mut self, chunk: Arc<StateChunk>) {
         self.rows += chunk.rows.num_rows();
+        self.logged_bytes += batch_bytes(&chunk.rows);
         // Released chunks are replayed first. Once one chunk is held, later ones must be held too, to keep
         // their order.
         match self.released.as_mut().filter(|_| self.chunks.is_empty()) {
@@ -103,6 +113,7 @@ impl StateLog {
             return self.restore(chunk);
         }
         self.rows += chunk.rows.num_rows();
+        self.logged_bytes += batch_bytes(&chunk.rows);
         self.hold(chunk);
         self.has_unstored = true;
     }
@@ -156,6 +167,11 @@ impl StateLog {
         self.rows > 2 * live_rows + SLACK_ROWS
     }
 
+    /// Like [`Self::is_long`], by size: the versions of a hot key's large value are few rows.
+    pub fn is_large(&self, live_bytes: usize) -> bool {
+        self.logged_bytes > 3 * live_bytes.max(self.full_copy_bytes.unwrap_or(0)) + SLACK_BYTES
+    }
+
     /// Returns whether the log will make the next snapshot cheaper than a full one. It does not if it is too
     /// long, or if no snapshot has any of it, as in a job without checkpoints.
     pub fn is_worth_spilling(&self, live_rows: usize) -> bool {
@@ -165,6 +181,8 @@ impl StateLog {
     /// Discards the log. The caller must supply the full state before the next snapshot.
     pub fn clear(&mut self) {
         self.chunk_bytes = 0;
+        self.logged_bytes = 0;
+        self.full_copy_bytes = None;
         self.chunks.clear();
         self.released.iter_mut().for_each(Vec::clear);
         self.spilled.clear();
@@ -201,6 +219,7 @@ impl StateLog {
         }
         let fresh = self.take_fresh(groups, keys)?;
         fresh.into_iter().for_each(|chunk| self.hold(chunk));
+        self.full_copy_bytes.get_or_insert(self.logged_bytes);
         self.has_unstored = false;
         self.chunks.iter().for_each(|chunk| snapshot.chunk(chunk));
         if let Some(released) = &mut self.released {
@@ -239,6 +258,7 @@ impl StateLog {
                 _ => concat_batches(&schema, &parts)?,
             };
             let key_groups = key_groups(&keys(&batch)?, batch.num_rows(), groups)?;
+            self.logged_bytes += batch_bytes(&batch);
             chunks.push(StateChunk::new(self.table, batch, key_groups));
         }
         Ok(chunks)

@@ -6,6 +6,8 @@ use foldhash::{HashMap, fast::FixedState};
 use thalweg_library::{Error, Result};
 
 use super::{
+    block_condition::BlockCondition,
+    blocks::{Block, BlockIndex, ColumnUse},
     definition::Variables,
     expression::Expression,
     registers::{Layout, Position},
@@ -35,6 +37,7 @@ pub struct Search {
     pub takes_shortest: bool,
     /// See [`loop_bits`].
     pub loop_bits: Vec<u64>,
+    pub column_uses: Vec<ColumnUse>,
 }
 
 /// Consecutive rows of one variable in a partial match. Partial matches share their earlier runs.
@@ -106,6 +109,8 @@ impl Attempt {
     #[inline]
     pub fn step(&mut self, search: &Search, rows: Rows<'_>, match_number: u64) -> Result<()> {
         let (row, width, states) = (self.cursor, search.layout.registers, &search.automaton.states);
+        #[cfg(test)]
+        STEPS.set(STEPS.get() + 1);
         (self.cursor, self.rows) = (rows.next(row), self.rows + 1);
         if search.is_independent && self.tried.len() < self.rows {
             self.tried.push_back(0);
@@ -149,6 +154,61 @@ impl Attempt {
             return Err(too_many());
         }
         Ok(())
+    }
+
+    /// Passes the blocks up to `deadline` in which the only partial match just repeats its variable. Returns the
+    /// row before which another call is of no use.
+    pub fn skip_blocks(
+        &mut self,
+        search: &Search,
+        rows: Rows<'_>,
+        index: &mut BlockIndex,
+        deadline: i64,
+    ) -> RowOffset {
+        let [(id, _)] = self.current.list[..] else { return self.cursor };
+        let state = &search.automaton.states[id as usize];
+        if state.accepts.is_some() || !state.next.contains(&id) {
+            return self.cursor;
+        }
+        index.extend(rows, &search.column_uses);
+        loop {
+            let (blocks, next_start) = index.starting_at(self.cursor);
+            let mut in_time = blocks.iter().rev().filter(|block| rows.time(block.last) <= deadline);
+            if !in_time.any(|block| self.skip_block(search, rows, index, block).is_some()) {
+                return next_start;
+            }
+        }
+    }
+
+    fn skip_block(
+        &mut self,
+        search: &Search,
+        rows: Rows<'_>,
+        index: &BlockIndex,
+        block: &Block,
+    ) -> Option<()> {
+        let Search { automaton, layout, conditions, .. } = search;
+        let from = self.current.list[0].0;
+        let repeated = automaton.states[from as usize].variable;
+        let before =
+            Position { rows, current: block.first, registers: &self.current.registers, match_number: 0 };
+        for &to in &automaton.states[from as usize].next {
+            let tested = automaton.states[to as usize].variable;
+            let test = BlockCondition { layout, index, block, before, repeated, tested };
+            let fits = conditions[tested as usize].as_ref().map_or(Some(true), |it| test.holds(it))?;
+            if fits != (to == from) {
+                return None;
+            }
+            if fits && search.possessive.contains(tested) {
+                break;
+            }
+        }
+        self.next.registers.clone_from(&self.current.registers);
+        layout.take_block(&mut self.next.registers, repeated, rows, block)?;
+        std::mem::swap(&mut self.current.registers, &mut self.next.registers);
+        self.cursor = rows.next(block.last);
+        self.rows += block.rows;
+        Some(())
     }
 
     /// Returns the last run of the best partial match that the end of the partition would complete.
@@ -275,4 +335,10 @@ fn too_many() -> Error {
         "a partition has more than {PARTIAL_MATCHES_MAX} partial matches of the pattern at once, or {RUNS_MAX} from \
          one row: give variables that follow each other conditions that exclude each other, or add `WITHIN`"
     ))
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The rows that attempts have tested one by one.
+    pub static STEPS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }

@@ -121,7 +121,9 @@ impl Expression {
 }
 
 impl Arithmetic {
-    fn apply<T: std::ops::Add<Output = T> + std::ops::Sub<Output = T> + std::ops::Mul<Output = T>>(
+    pub(super) fn apply<
+        T: std::ops::Add<Output = T> + std::ops::Sub<Output = T> + std::ops::Mul<Output = T>,
+    >(
         self,
         left: T,
         right: T,

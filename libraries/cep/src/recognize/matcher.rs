@@ -5,11 +5,12 @@ use thalweg_library::{Error, Result};
 
 use super::{
     attempt::{Attempt, Search, loop_bits},
+    block_condition::column_uses,
     bounds::Bounds,
     definition::{Definition, Reference, RowsPerMatch, Skip, Variables},
     expression::Expression,
     flink,
-    output::{Found, Guard, Output},
+    output::{Guard, MatchedRows, Output},
     partition::{Partition, Progress},
     prefilter::{Prefilter, Step},
     registers::Layout,
@@ -24,6 +25,8 @@ const REPEATED_ROWS_MAX: usize = 6;
 const GUARDED_ROWS_MIN: usize = 256;
 /// The prefilter starts after a failed attempt with this many rows. The tests have short partitions.
 const PREFILTERED_ROWS_MIN: usize = if cfg!(test) { 2 } else { 16 };
+/// A partition gets a block index once the next attempt may read this many rows again.
+const INDEXED_ROWS_MIN: usize = if cfg!(test) { 2 } else { 256 };
 /// This many attempts cost far more than a prefilter that gives up.
 const PREFILTER_BACKOFF: usize = 4096;
 /// A prefilter that stops with starts left would often stop at the same row again, after each of their attempts.
@@ -91,6 +94,7 @@ impl Matcher {
             bounds: Bounds::new(definition, &conditions, columns, time),
             search: Search {
                 loop_bits: loop_bits(&automaton),
+                column_uses: column_uses(&layout, &conditions, columns.len()),
                 automaton,
                 conditions,
                 layout,
@@ -142,6 +146,11 @@ impl Matcher {
         }
         *partition = Partition::default();
         Ok(())
+    }
+
+    /// Returns whether the output has a full batch, which should be taken before the next call.
+    pub fn has_full_batch(&self) -> bool {
+        self.output.has_full_batch()
     }
 
     /// Returns the output so far. Its columns have no names.
@@ -290,13 +299,17 @@ impl Matcher {
     fn feed(
         &self,
         attempt: &mut Attempt,
-        partition: &Partition,
+        partition: &mut Partition,
         future: Future,
         now: &mut i64,
     ) -> Result<()> {
         let (rows, deadline) =
             (Rows { bytes: &partition.rows, kinds: &self.kinds }, self.deadline(partition));
+        let mut next_block = 0;
         while !attempt.is_decided() {
+            if let Some(index) = partition.index.as_mut().filter(|_| attempt.cursor >= next_block) {
+                next_block = attempt.skip_blocks(&self.search, rows, index, deadline.unwrap_or(i64::MAX));
+            }
             let has_row = attempt.cursor < rows.end();
             let is_late = |deadline: &i64| match future {
                 _ if has_row => rows.time(attempt.cursor) > *deadline,
@@ -343,9 +356,20 @@ impl Matcher {
                 )?;
             }
             let time = rows.previous(rows.end()).map_or(now, |newest| rows.time(newest).max(now));
-            self.output.add(&Found { key, rows, start, matched, states, number: partition.matches, time })?;
+            self.output.add(&MatchedRows {
+                key,
+                rows,
+                start,
+                matched,
+                states,
+                number: partition.matches,
+                time,
+            })?;
         }
         partition.start = (0..skipped).fold(start, |row, _| rows.next(row)) as u32;
+        if attempt.rows >= skipped + INDEXED_ROWS_MIN && !self.search.is_independent && self.rows_ahead == 0 {
+            partition.index.get_or_insert_default();
+        }
         attempt.stop(skipped);
         Ok(())
     }
@@ -359,6 +383,8 @@ impl Matcher {
             return;
         }
         partition.rows.drain(..dropped);
+        partition.index = None;
+        partition.stored.start = partition.stored.end.min(partition.stored.start + dropped as u32);
         if partition.rows.capacity() > 4 * partition.rows.len() + 256 {
             partition.rows.shrink_to_fit();
         }

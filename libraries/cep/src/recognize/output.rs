@@ -25,7 +25,7 @@ const BATCH_BYTES: usize = 16 << 20;
 pub type Guard = Box<dyn FnMut(usize) -> Result<()> + Send + Sync>;
 
 /// A match, or a row that is in none.
-pub struct Found<'a> {
+pub struct MatchedRows<'a> {
     pub key: &'a [u8],
     pub rows: Rows<'a>,
     pub start: RowOffset,
@@ -71,7 +71,7 @@ impl Output {
     }
 
     /// Adds the output of a match or an unmatched row.
-    pub fn add(&mut self, found: &Found<'_>) -> Result<()> {
+    pub fn add(&mut self, found: &MatchedRows<'_>) -> Result<()> {
         let matched = found.matched.unwrap_or_default();
         self.running.fill(0);
         self.whole.fill(0);
@@ -102,13 +102,17 @@ impl Output {
         self.check().map(|()| std::mem::take(&mut self.batches))
     }
 
+    pub fn has_full_batch(&self) -> bool {
+        !self.batches.is_empty()
+    }
+
     /// Calls the guard.
     pub fn check(&mut self) -> Result<()> {
         (self.guard)(self.waiting_bytes)
     }
 
     /// Adds the row `current`, up to which the match has `count` rows.
-    fn add_row(&mut self, found: &Found<'_>, current: RowOffset, count: usize) -> Result<()> {
+    fn add_row(&mut self, found: &MatchedRows<'_>, current: RowOffset, count: usize) -> Result<()> {
         let matched = found.matched.unwrap_or_default();
         let mut bytes = 0;
         for (index, (column, (reference, _, data_type))) in
@@ -191,7 +195,7 @@ fn is_final(reference: &Reference) -> bool {
 
 /// Encodes the array of an argument's values in the rows of some variables.
 fn collect(
-    found: &Found<'_>,
+    found: &MatchedRows<'_>,
     seen: &[(RowOffset, StateId)],
     variables: Variables,
     argument: Argument,

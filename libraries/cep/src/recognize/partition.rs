@@ -1,9 +1,16 @@
 //! The state of one partition, and its stored form.
 
-use super::{attempt::Attempt, prefilter::Prefilter};
+use std::ops::Range;
+
+use super::{attempt::Attempt, blocks::BlockIndex, prefilter::Prefilter};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 19;
+/// The header of a delta also has the range of the earlier version's rows that come before its own.
+const DELTA_FORMAT: u8 = 2;
+const DELTA_HEADER_BYTES: usize = HEADER_BYTES + 8;
+/// A delta must save this many bytes.
+const SAVED_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1024 };
 
 /// The rows of one partition that may still be part of a match, or be read by `PREV`.
 #[derive(Default)]
@@ -20,6 +27,11 @@ pub struct Partition {
     pub(super) needs_end: bool,
     /// Kept only if it is too long to repeat for each row.
     pub(super) progress: Option<Box<Progress>>,
+    pub(super) index: Option<Box<BlockIndex>>,
+    /// The bytes of the last stored version's rows with which the rows begin.
+    pub(super) stored: Range<u32>,
+    /// Whether `rows` lacks those bytes.
+    is_delta: bool,
 }
 
 /// How far the search has come. At most one of the attempt and the prefilter is running.
@@ -54,29 +66,77 @@ impl Partition {
 
     /// Returns the memory that the partition owns.
     pub fn heap_bytes(&self) -> usize {
-        self.rows.capacity() + self.progress.as_ref().map_or(0, |progress| progress.heap_bytes())
+        self.rows.capacity()
+            + self.progress.as_ref().map_or(0, |progress| progress.heap_bytes())
+            + self.index.as_ref().map_or(0, |index| index.heap_bytes())
+    }
+
+    /// Makes this version the one that the next delta refers to.
+    pub fn mark_stored(&mut self) {
+        self.stored = 0..self.rows.len() as u32;
+    }
+
+    /// Returns the partition without the rows that are stored, if those are many. It can only be encoded.
+    pub fn delta(&self) -> Option<Self> {
+        (self.stored.len() >= SAVED_BYTES_MIN).then(|| Self {
+            rows: self.rows[self.stored.len()..].to_vec(),
+            progress: None,
+            index: None,
+            stored: self.stored.clone(),
+            is_delta: true,
+            ..*self
+        })
+    }
+
+    /// Completes a decoded delta with the version before it. Returns `false` if that lacks the rows.
+    pub fn complete(&mut self, mut earlier: Self) -> bool {
+        if std::mem::take(&mut self.is_delta) {
+            let Range { start, end } = std::mem::take(&mut self.stored);
+            if start > end || end as usize != earlier.rows.len() {
+                return false;
+            }
+            earlier.rows.drain(..start as usize);
+            earlier.rows.append(&mut self.rows);
+            self.rows = earlier.rows;
+        }
+        true
     }
 
     /// Appends the form that checkpoints store.
     pub fn encode(&self, to: &mut Vec<u8>) {
-        to.extend([FORMAT, self.has_dropped_rows.into(), self.needs_end.into()]);
+        let format = if self.is_delta { DELTA_FORMAT } else { FORMAT };
+        to.extend([format, self.has_dropped_rows.into(), self.needs_end.into()]);
         to.extend(self.start.to_le_bytes());
         to.extend(self.matched_end.to_le_bytes());
         to.extend(self.matches.to_le_bytes());
+        if self.is_delta {
+            to.extend(self.stored.start.to_le_bytes());
+            to.extend(self.stored.end.to_le_bytes());
+        }
         to.extend_from_slice(&self.rows);
     }
 
     /// Returns whether [`Self::decode`] can read the bytes.
     pub fn is_readable(bytes: &[u8]) -> bool {
-        bytes.len() >= HEADER_BYTES && bytes[0] == FORMAT
+        matches!(
+            (bytes, bytes.len()),
+            ([FORMAT, ..], HEADER_BYTES..) | ([DELTA_FORMAT, ..], DELTA_HEADER_BYTES..)
+        )
     }
 
     /// Reads what [`Self::encode`] wrote. Returns `None` for any other format.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (&[FORMAT, has_dropped_rows, needs_end], rest) = bytes.split_first_chunk()? else { return None };
+        let (&[format @ (FORMAT | DELTA_FORMAT), has_dropped_rows, needs_end], rest) =
+            bytes.split_first_chunk()?
+        else {
+            return None;
+        };
         let (start, rest) = rest.split_first_chunk()?;
         let (matched_end, rest) = rest.split_first_chunk()?;
-        let (matches, rows) = rest.split_first_chunk()?;
+        let (matches, mut rows) = rest.split_first_chunk()?;
+        let is_delta = format == DELTA_FORMAT;
+        let mut offset = || Some(u32::from_le_bytes(*rows.split_off(..4)?.first_chunk()?));
+        let stored = if is_delta { offset()?..offset()? } else { 0..0 };
         Some(Self {
             rows: rows.to_vec(),
             start: u32::from_le_bytes(*start),
@@ -85,6 +145,9 @@ impl Partition {
             has_dropped_rows: has_dropped_rows == 1,
             needs_end: needs_end == 1,
             progress: None,
+            index: None,
+            stored,
+            is_delta,
         })
     }
 }

@@ -9,6 +9,7 @@ use arrow::datatypes::DataType;
 use thalweg_library::Result;
 
 use super::{
+    blocks::Block,
     definition::{Aggregate, Navigation, Reference, Variables},
     encoding::width_of,
     rows::{RowOffset, Rows},
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::pattern::Variable;
 
-const DECIMAL_LIMIT: u128 = 10_u128.pow(38);
+pub const DECIMAL_LIMIT: u128 = 10_u128.pow(38);
 
 /// The registers of some references. All start as zero.
 pub struct Layout {
@@ -127,6 +128,43 @@ impl Layout {
                 }
             }
         }
+    }
+
+    /// Adds all rows of a block. Returns `None`, with invalid registers, if its statistics do not suffice.
+    pub fn take_block(
+        &self,
+        registers: &mut [i64],
+        variable: Variable,
+        rows: Rows<'_>,
+        block: &Block,
+    ) -> Option<()> {
+        let statistics =
+            |argument: Argument| block.columns[argument.column].as_ref().filter(|_| !argument.by_variable);
+        for (_, tracker, first) in self.trackers.iter().filter(|(variables, ..)| variables.contains(variable))
+        {
+            let own = &mut registers[*first..];
+            match *tracker {
+                Tracker::First { offset } if own[0] > i64::from(offset) => {}
+                Tracker::Last { offset: 0 } => own[0] = pack(block.last, variable),
+                Tracker::Total { argument, sums }
+                    if own[0] >= 0 && (!sums || sum_of(own).unsigned_abs() < DECIMAL_LIMIT) =>
+                {
+                    let statistics = statistics(argument)?;
+                    let sum = if sums { statistics.sums?.iter().sum() } else { 0 };
+                    add(own, Value::Integer(sum));
+                    own[0] += statistics.count as i64 - 1;
+                }
+                Tracker::Extreme { argument, wanted } => {
+                    let packed = pack(statistics(argument)?.extremes[usize::from(wanted.is_gt())], variable);
+                    let best = argument.of_packed(rows, own[0]).ok()?;
+                    if beats(argument.of_packed(rows, packed).ok()?, best, wanted) {
+                        own[0] = packed;
+                    }
+                }
+                _ => return None,
+            }
+        }
+        Some(())
     }
 
     /// Returns a reference's value. It must not be one that only the output knows.

@@ -8,7 +8,7 @@ use arrow::{
 };
 use proptest::prelude::*;
 
-use super::*;
+use super::{attempt::STEPS, *};
 use crate::{Pattern, Variable, parse};
 
 /// A value and a time. The input columns are the value and the row's number.
@@ -18,9 +18,10 @@ type Labels = Vec<(Variable, bool)>;
 /// The number of an input row, its classifier and its measure.
 type OutputRow = (i64, Option<String>, Option<i64>);
 
+const LESS: [bool; 3] = [true, false, false];
 const NAMES: [&str; 3] = ["A", "B", "C"];
 
-/// `left < right`, over the rows' values.
+/// A comparison of the rows' values.
 #[derive(Debug, Clone)]
 struct Condition(Term, Term);
 
@@ -35,6 +36,8 @@ struct Case {
     pattern: Pattern,
     follows_flink: bool,
     conditions: Vec<Option<Condition>>,
+    /// For each condition, its results if the left side is less, equal or greater.
+    comparisons: [[bool; 3]; 3],
     skip: Skip,
     rows_per_match: RowsPerMatch,
     within: Option<i64>,
@@ -100,7 +103,9 @@ impl Case {
                     Term::Of(reference) => self.read(*reference, at.start, labels, labels.len(), at.number),
                 };
                 let holds = |Condition(left, right): &Condition| {
-                    term(left).zip(term(right)).is_some_and(|(l, r)| l < r)
+                    term(left).zip(term(right)).is_some_and(|(l, r)| {
+                        self.comparisons[*variable as usize][(l.cmp(&r) as isize + 1) as usize]
+                    })
                 };
                 let fits = self.rows.get(row).is_some_and(is_in_time)
                     && self.conditions[*variable as usize].as_ref().is_none_or(holds);
@@ -203,10 +208,15 @@ impl Case {
                 Expression::Operand(operands.len() - 1)
             }
         };
-        let mut less = |Condition(left, right): &Condition| {
-            Expression::Compare([true, false, false], Box::new([term(left), term(right)]))
+        let mut compare = |Condition(left, right): &Condition, results| {
+            Expression::Compare(results, Box::new([term(left), term(right)]))
         };
-        let conditions = self.conditions.iter().map(|condition| condition.as_ref().map(&mut less)).collect();
+        let conditions = self
+            .conditions
+            .iter()
+            .zip(self.comparisons)
+            .map(|(condition, results)| Some(compare(condition.as_ref()?, results)))
+            .collect();
         let last =
             Navigation { variables: Variables::ALL, is_first: false, offset: 0, is_final: false, shift: 0 };
         let number = Reference::Current { column: 1, shift: 0 };
@@ -246,6 +256,7 @@ impl Case {
         )?;
         let (mut matcher, mut partition, mut pending): (_, _, Option<i64>) =
             (self.matcher()?, Partition::default(), None);
+        let mut earlier = Vec::new();
         for (row, time) in self.rows.iter().map(|(_, time)| *time).chain([i64::MAX]).enumerate() {
             while let Some(deadline) = pending.filter(|deadline| is_stream && *deadline < time) {
                 pending = matcher.advance(&mut partition, &[], deadline)?;
@@ -255,12 +266,14 @@ impl Case {
             }
             if is_stream && row % 3 == 0 {
                 let mut stored = Vec::new();
-                partition.encode(&mut stored);
-                partition = if partition.is_empty() {
-                    Partition::default()
-                } else {
-                    Partition::decode(&stored).unwrap()
-                };
+                partition.delta().as_ref().unwrap_or(&partition).encode(&mut stored);
+                let mut restored = Partition::decode(&stored).unwrap();
+                assert!(Partition::is_readable(&stored));
+                assert!(restored.complete(Partition::decode(&earlier).unwrap_or_default()));
+                partition = if partition.is_empty() { Partition::default() } else { restored };
+                partition.mark_stored();
+                earlier.clear();
+                partition.encode(&mut earlier);
             }
         }
         if !is_stream || partition.needs_end() {
@@ -351,6 +364,7 @@ fn case() -> impl Strategy<Value = Case> {
             pattern,
             follows_flink: false,
             conditions,
+            comparisons: [LESS; 3],
             skip,
             rows_per_match,
             within,
@@ -371,6 +385,30 @@ proptest! {
             Err(error) if error.contains("too large") || error.contains("partial matches") => {}
             actual => prop_assert_eq!(actual.ok(), case.expected()),
         }
+    }
+
+    #[test]
+    fn skipping_blocks_changes_no_match(
+        case in case(),
+        text in prop::sample::select(&["A B+ C", "A B*? C", "A+? B", "A+ B C?"][..]),
+        terms in prop::collection::vec((reference(false), prop::option::of(-3..25_i64), any::<bool>()), 3),
+        comparisons: [[bool; 3]; 3],
+        within in 5..25_i64,
+        values in prop::collection::vec(prop::option::weighted(0.95, -3..9_i64), 60),
+    ) {
+        let conditions = terms.into_iter().zip(0..).map(|((reference, limit, is_used), variable)| {
+            let condition = Condition(Term::Of(reference), limit.map_or(CURRENT, Term::Constant));
+            (is_used || variable == 2).then_some(condition)
+        });
+        let case = Case {
+            pattern: parse(text).unwrap().0,
+            conditions: conditions.collect(),
+            comparisons,
+            within: Some(within),
+            rows: values.into_iter().zip(0..).collect(),
+            ..case
+        };
+        prop_assert_eq!(case.actual().ok(), case.expected());
     }
 
     /// `WITH UNMATCHED ROWS` has no prefilter.
@@ -404,6 +442,7 @@ fn fixed_case(pattern: &str, conditions: [Option<Condition>; 3], values: impl It
         pattern: parse(pattern).unwrap().0,
         follows_flink: false,
         conditions: conditions.to_vec(),
+        comparisons: [LESS; 3],
         skip: Skip::PastLastRow,
         rows_per_match: RowsPerMatch::One,
         within: None,
@@ -471,5 +510,32 @@ fn comparisons_with_the_first_row_are_not_repeated_for_each_start() {
         case.follows_flink = follows_flink;
         let batches = case.run(false).unwrap();
         assert_eq!(batches[0].column(0).as_primitive::<Int64Type>().values(), &[100_001]);
+    }
+}
+
+#[test]
+fn equalities_sums_and_counts_are_not_tested_row_by_row_for_each_start() {
+    let row = Navigation { variables: Variables(1), is_first: false, offset: 0, is_final: false, shift: 0 };
+    let total = |function| {
+        Term::Of(Reference::Aggregate { function, column: 0, variables: Variables(2), is_final: false })
+    };
+    let value = |row: i64| row * 7919 % 100_003;
+    for (condition, starts) in [
+        (Condition(Term::Of(Reference::Column { column: 0, row }), CURRENT), &[5_000][..]),
+        (Condition(total(Aggregate::Sum), Term::Constant(1 << 40)), &[]),
+        (Condition(total(Aggregate::Count), Term::Constant(5_000)), &[]),
+    ] {
+        let values = (0..10_000).map(|row| value(if row == 9_000 { 5_000 } else { row }));
+        let mut case = fixed_case("A B*? C", [None, None, Some(condition)], values);
+        case.rows.iter_mut().zip(0..).for_each(|(row, time)| row.1 = time);
+        case.within = Some(5_000);
+        case.follows_flink = true;
+        case.comparisons[2] = [false, true, false];
+        STEPS.set(0);
+        let batches = case.run(false).unwrap();
+        assert!(STEPS.get() < 10 * case.rows.len(), "{} steps", STEPS.get());
+        assert!(
+            batches.iter().flat_map(|batch| batch.column(0).as_primitive::<Int64Type>().values()).eq(starts)
+        );
     }
 }

@@ -446,6 +446,8 @@ impl Operator for GroupAggregate {
             for entries in entries_of(&mut self.aggregates) {
                 is_long |= entries.is_long();
             }
+        } else {
+            is_long |= self.log.is_large(self.bytes());
         }
         if self.spilled.as_ref().is_some_and(|spilled| spilled.needs_full_snapshot || is_long) {
             self.flush()?;

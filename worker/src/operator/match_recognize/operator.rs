@@ -11,7 +11,7 @@ use crate::{
     operator::traits::{Next, Operator},
     state::{
         Restored, Snapshot, decode_value, encode_value,
-        keyed::{KeyedState, KeyedStateOptions, TimeDomain, Timers},
+        keyed::{DeltaEncoding, KeyedState, KeyedStateOptions, TimeDomain, Timers},
         local_disk::LocalDisk,
     },
     wall_clock::now_ms,
@@ -26,6 +26,10 @@ pub struct MatchRecognize {
     passed_ms: i64,
     /// The time up to which timers are being fired, and the watermark that follows them.
     firing: Option<(i64, Option<Watermark>)>,
+    /// The batch whose last rows have not been matched yet.
+    input: Option<PreparedBatch>,
+    /// The loaded keys of those rows, or of the timers that are being fired.
+    keys: std::vec::IntoIter<PartitionKey>,
 }
 
 impl MatchRecognize {
@@ -37,13 +41,58 @@ impl MatchRecognize {
         memory: MemoryReservation,
     ) -> Self {
         let is_empty = |partition: &StoredPartition| partition.0.is_empty();
-        let state = KeyedState::new(KeyedStateOptions { is_empty, ttl: None, key_groups, disk, memory });
+        let mut state = KeyedState::new(KeyedStateOptions { is_empty, ttl: None, key_groups, disk, memory });
+        state.log_deltas(DeltaEncoding {
+            delta: |partition: &StoredPartition| partition.0.delta().map(StoredPartition),
+            mark_logged: |partition: &mut StoredPartition| partition.0.mark_stored(),
+            complete: |partition: &mut StoredPartition, earlier: StoredPartition| {
+                partition.0.complete(earlier.0)
+            },
+        });
         let domain = if uses_clock { TimeDomain::Processing } else { TimeDomain::Event };
-        Self { recognizer, state, domain, passed_ms: i64::MIN, firing: None }
+        Self {
+            recognizer,
+            state,
+            domain,
+            passed_ms: i64::MIN,
+            firing: None,
+            input: None,
+            keys: Vec::new().into_iter(),
+        }
+    }
+
+    /// Matches rows until they have given a full batch of output.
+    fn match_rows(&mut self, batch: PreparedBatch, next: &mut Next<'_>) -> Result<()> {
+        let Recognizer { matcher, ticks_per_ms, .. } = &mut self.recognizer;
+        let clock = (self.domain == TimeDomain::Processing).then(|| {
+            self.passed_ms = self.passed_ms.max(now_ms() - 1);
+            (self.passed_ms + 1) * *ticks_per_ms
+        });
+        while !matcher.has_full_batch()
+            && let Some(key) = self.keys.next()
+        {
+            let row = batch.times.len() - self.keys.len() - 1;
+            let pushed = self.state.update(key, |key, partition, timers| {
+                let deadline = matcher.push(
+                    &mut partition.0,
+                    &key.0,
+                    &batch.input,
+                    row,
+                    clock.unwrap_or(batch.times[row]),
+                );
+                deadline.map(|deadline| set_timer(timers, self.domain, deadline, *ticks_per_ms))
+            });
+            pushed.map_err(engine_error)?;
+        }
+        self.input = (!self.keys.as_slice().is_empty()).then_some(batch);
+        self.emit(next)
     }
 
     fn emit(&mut self, next: &mut Next<'_>) -> Result<()> {
-        self.state.fit_memory()?;
+        // The keys that are left must stay in memory.
+        if self.keys.as_slice().is_empty() {
+            self.state.fit_memory()?;
+        }
         self.recognizer.take_output()?.into_iter().try_for_each(|rows| next.rows(rows))
     }
 }
@@ -60,25 +109,13 @@ fn set_timer(timers: &mut Timers, domain: TimeDomain, deadline: Option<i64>, tic
 
 impl Operator for MatchRecognize {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let PreparedBatch { keys, times, input } = self.recognizer.prepare(&batch)?;
+        let input = self.recognizer.prepare(&batch)?;
         let keys = Vec::from_iter(
-            (0..batch.num_rows()).map(|row| PartitionKey(SmallVec::from_slice(keys.value(row)))),
+            (0..batch.num_rows()).map(|row| PartitionKey(SmallVec::from_slice(input.keys.value(row)))),
         );
         self.state.load(&keys)?;
-        let Recognizer { matcher, ticks_per_ms, .. } = &mut self.recognizer;
-        let clock = (self.domain == TimeDomain::Processing).then(|| {
-            self.passed_ms = self.passed_ms.max(now_ms() - 1);
-            (self.passed_ms + 1) * *ticks_per_ms
-        });
-        for (row, key) in keys.into_iter().enumerate() {
-            let pushed = self.state.update(key, |key, partition, timers| {
-                let deadline =
-                    matcher.push(&mut partition.0, &key.0, &input, row, clock.unwrap_or(times[row]));
-                deadline.map(|deadline| set_timer(timers, self.domain, deadline, *ticks_per_ms))
-            });
-            pushed.map_err(engine_error)?;
-        }
-        self.emit(next)
+        self.keys = keys.into_iter();
+        self.match_rows(input, next)
     }
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -92,19 +129,26 @@ impl Operator for MatchRecognize {
     }
 
     fn has_more(&self) -> bool {
-        self.firing.is_some()
+        self.input.is_some() || self.firing.is_some()
     }
 
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        if let Some(input) = self.input.take() {
+            return self.match_rows(input, next);
+        }
         let Some((until_ms, watermark)) = self.firing else { return Ok(()) };
-        let keys = self.state.due_keys(self.domain, until_ms)?;
-        if keys.is_empty() {
+        if self.keys.as_slice().is_empty() {
+            self.keys = self.state.due_keys(self.domain, until_ms)?.into_iter();
+        }
+        if self.keys.as_slice().is_empty() {
             (self.firing, self.passed_ms) = (None, self.passed_ms.max(until_ms));
             return watermark.map_or(Ok(()), |watermark| next.watermark(watermark));
         }
         let Recognizer { matcher, ticks_per_ms, .. } = &mut self.recognizer;
         let first_tick_after = |ms: i64| ms.saturating_add(1).saturating_mul(*ticks_per_ms);
-        for key in keys {
+        while !matcher.has_full_batch()
+            && let Some(key) = self.keys.next()
+        {
             let fired = self.state.fire(key, self.domain, |key, partition, timers| {
                 let deadline = match until_ms {
                     // A match that only the end decides must not be late for the operators that follow.

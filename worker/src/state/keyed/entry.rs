@@ -72,9 +72,12 @@ impl<K: Key, V: Row + Default> Entry<K, V> {
         Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
     }
 
-    /// Returns the columns of the entries after their keys.
-    pub fn write_values(entries: &[&Self]) -> Result<Vec<ArrayRef>> {
-        let values = entries.iter().map(|entry| entry.flags.any(Flags::HAS_VALUE).then_some(&entry.value));
+    /// Returns the columns of the entries after their keys. An entry with one of `deltas` has that as its value.
+    pub fn write_values(entries: &[&Self], deltas: &[Option<V>]) -> Result<Vec<ArrayRef>> {
+        let values = entries.iter().enumerate().map(|(at, entry)| {
+            let value = deltas.get(at).and_then(Option::as_ref).unwrap_or(&entry.value);
+            entry.flags.any(Flags::HAS_VALUE).then_some(value)
+        });
         let (mut timers, mut bytes) =
             (BinaryBuilder::with_capacity(entries.len(), 8 * entries.len()), Vec::new());
         for entry in entries {
@@ -118,6 +121,6 @@ fn unwritable(error: anyhow::Error) -> DataFusionError {
     DataFusionError::Execution(format!("the state cannot be stored: {error:#}"))
 }
 
-fn unreadable(error: anyhow::Error) -> DataFusionError {
+pub(super) fn unreadable(error: anyhow::Error) -> DataFusionError {
     DataFusionError::Execution(format!("the stored state cannot be read: {error:#}"))
 }

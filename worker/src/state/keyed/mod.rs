@@ -17,7 +17,7 @@ mod lookup;
 mod storage;
 
 pub use entry::Key;
-pub use state::{KeyedState, KeyedStateOptions};
+pub use state::{DeltaEncoding, KeyedState, KeyedStateOptions};
 pub use timers::{TimeDomain, Timers};
 
 #[cfg(test)]

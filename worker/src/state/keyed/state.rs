@@ -33,6 +33,16 @@ pub struct KeyedStateOptions<V> {
     pub memory: MemoryReservation,
 }
 
+/// Lets checkpoints store only what has changed in a large value.
+pub struct DeltaEncoding<V> {
+    /// Returns the changes since `mark_logged`, or `None` to store the whole value.
+    pub delta: fn(&V) -> Option<V>,
+    /// Called when the state log has the value as it is.
+    pub mark_logged: fn(&mut V),
+    /// Completes a restored value, if it is a delta, with the key's earlier value. Returns whether they fit.
+    pub complete: fn(&mut V, V) -> bool,
+}
+
 /// The state of one operator.
 ///
 /// For each batch, call [`Self::load`] or [`Self::due_keys`], then [`Self::update`] or [`Self::fire`] for those
@@ -51,6 +61,7 @@ pub struct KeyedState<K, V> {
     /// The highest average size in memory of the entries of a flush.
     pub(super) flushed_entry_bytes: usize,
     pub(super) log: StateLog,
+    pub(super) deltas: Option<DeltaEncoding<V>>,
     /// The hashes of the entries that have changed since the last snapshot, if they are few.
     pub(super) changed: Option<Vec<u64>>,
     /// Whether the log is incomplete.
@@ -71,10 +82,16 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             table: None,
             flushed_entry_bytes: 1,
             log: StateLog::outside(0),
+            deltas: None,
             changed: None,
             needs_full_snapshot: false,
             now_ms: 0,
         }
+    }
+
+    /// Makes checkpoints store deltas of values. Call it before a restore.
+    pub fn log_deltas(&mut self, encoding: DeltaEncoding<V>) {
+        self.deltas = Some(encoding);
     }
 
     /// Sets the processing time, by which values expire.

@@ -7,8 +7,8 @@ use datafusion::error::Result;
 use thalweg_row::Row;
 
 use super::{
-    entry::{Entry, Flags, Key, read_keys, write_keys},
-    state::{KeyedState, enqueue, set_expiry},
+    entry::{Entry, Flags, Key, read_keys, unreadable, write_keys},
+    state::{DeltaEncoding, KeyedState, enqueue, set_expiry},
     timer_queue::TimerQueue,
     timers::TimeDomain,
 };
@@ -86,7 +86,9 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
     /// Returns the state for a checkpoint.
     pub fn snapshot(&mut self) -> Result<Snapshot> {
         let mut snapshot = Snapshot::default();
-        let is_full = std::mem::take(&mut self.needs_full_snapshot) || self.log.is_long(self.live);
+        let is_full = std::mem::take(&mut self.needs_full_snapshot)
+            || self.log.is_long(self.live)
+            || self.table.is_none() && self.log.is_large(self.bytes());
         let changed = self.changed.replace(Vec::new());
         if is_full {
             self.log.clear();
@@ -102,9 +104,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
                 self.log.replace(all, self.live, &mut snapshot);
             }
             None => {
-                self.log_entries(
-                    |entry| if is_full { entry.is_live() } else { entry.flags.any(Flags::UNLOGGED) },
-                )?;
+                self.log_entries(is_full)?;
                 self.log.snapshot(&mut snapshot, self.options.key_groups, key_column)?;
             }
         }
@@ -123,7 +123,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             let keys = read_keys(chunk.rows.column(0))?;
             self.load(&keys)?;
             for entry in Entry::read_values(keys.into_iter(), &chunk.rows.columns()[1..])? {
-                self.restore_entry(entry);
+                self.restore_entry(entry)?;
             }
             // If the value's type has changed, checkpoints must stop referring to rows of the earlier one.
             self.needs_full_snapshot |= restored.unstored || chunk.rows.schema() != Entry::<K, V>::schema();
@@ -135,7 +135,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         Ok(())
     }
 
-    fn restore_entry(&mut self, mut entry: Entry<K, V>) {
+    fn restore_entry(&mut self, mut entry: Entry<K, V>) -> Result<()> {
         // The program may have been given a TTL, or have lost it.
         let expiry_ms = entry.timers.first(TimeDomain::Expiry);
         match self.options.ttl {
@@ -143,6 +143,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             None => entry.timers.clear(TimeDomain::Expiry),
         }
         let mut queued = [None; 3];
+        let mut earlier_value = None;
         if let Ok(slot) =
             self.entries.find_entry(self.hasher.hash_one(&entry.key), |other| other.key == entry.key)
         {
@@ -151,6 +152,13 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             self.live -= usize::from(earlier.is_live());
             entry.flags.set(Flags::ON_DISK, earlier.flags.any(Flags::ON_DISK));
             queued = earlier.timers.firsts();
+            earlier_value = Some(earlier.value);
+        }
+        if let Some(deltas) = &self.deltas {
+            if !(deltas.complete)(&mut entry.value, earlier_value.unwrap_or_default()) {
+                return Err(unreadable(anyhow::anyhow!("it has changes to a value that is missing")));
+            }
+            entry.measure();
         }
         entry.flags.set(Flags::UNLOGGED, entry.timers.first(TimeDomain::Expiry) != expiry_ms);
         entry.flags.set(Flags::IN_LOG | Flags::UNFLUSHED, true);
@@ -159,6 +167,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         if entry.is_live() || entry.flags.any(Flags::ON_DISK) {
             self.insert(entry);
         }
+        Ok(())
     }
 
     /// Writes all changes to disk, and keeps only the keys that were used again since the last time, if those
@@ -168,7 +177,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         if self.needs_full_snapshot {
             self.log.clear();
         } else {
-            self.log_entries(|entry| entry.flags.any(Flags::UNLOGGED))?;
+            self.log_entries(false)?;
             self.log.spill(disk, self.options.key_groups, key_column)?;
         }
         self.flush(disk)?;
@@ -208,7 +217,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         table.put(&[write_keys(entries.iter().map(|entry| &entry.key))?], |positions| {
             let part: Vec<_> = positions.iter().map(|position| entries[*position as usize]).collect();
             Ok(Updates {
-                values: Entry::write_values(&part)?,
+                values: Entry::write_values(&part, &[])?,
                 gone: part.iter().map(|it| !it.is_live()).collect(),
             })
         })?;
@@ -219,8 +228,11 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         Ok(table)
     }
 
-    fn log_entries(&mut self, is_wanted: impl Fn(&Entry<K, V>) -> bool) -> Result<()> {
-        Self::append_to(&mut self.log, &mut self.entries.iter().filter(|entry| is_wanted(entry)))
+    fn log_entries(&mut self, is_full: bool) -> Result<()> {
+        let is_wanted =
+            |entry: &&Entry<K, V>| if is_full { entry.is_live() } else { entry.flags.any(Flags::UNLOGGED) };
+        let deltas = self.deltas.as_ref().filter(|_| !is_full);
+        Self::append_to(&mut self.log, deltas, &mut self.entries.iter().filter(is_wanted))
     }
 
     /// Logs the changed entries, which have `hashes`, without visiting the others.
@@ -235,10 +247,11 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         for hash in &hashes {
             changed.extend(self.entries.iter_hash(*hash).filter(|entry| is_changed(entry, *hash)));
         }
-        Self::append_to(&mut self.log, &mut changed.into_iter())?;
+        Self::append_to(&mut self.log, self.deltas.as_ref(), &mut changed.into_iter())?;
         for hash in hashes {
             while let Ok(mut slot) = self.entries.find_entry(hash, |entry| is_changed(entry, hash)) {
                 let entry = slot.get_mut();
+                self.deltas.iter().for_each(|deltas| (deltas.mark_logged)(&mut entry.value));
                 entry.flags.set(Flags::UNLOGGED, false);
                 entry.flags.set(Flags::IN_LOG, true);
                 if !entry.is_live() && !entry.flags.any(Flags::ON_DISK) {
@@ -250,7 +263,11 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         Ok(())
     }
 
-    fn append_to(log: &mut StateLog, entries: &mut dyn Iterator<Item = &Entry<K, V>>) -> Result<()> {
+    fn append_to(
+        log: &mut StateLog,
+        deltas: Option<&DeltaEncoding<V>>,
+        entries: &mut dyn Iterator<Item = &Entry<K, V>>,
+    ) -> Result<()> {
         let mut entries = entries.peekable();
         while entries.peek().is_some() {
             let (mut part, mut bytes) = (Vec::new(), 0);
@@ -259,7 +276,8 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
                 part.push(entry);
             }
             let mut columns = vec![write_keys(part.iter().map(|entry| &entry.key))?];
-            columns.extend(Entry::write_values(&part)?);
+            let deltas: Vec<_> = part.iter().map_while(|entry| Some((deltas?.delta)(&entry.value))).collect();
+            columns.extend(Entry::write_values(&part, &deltas)?);
             log.push(RecordBatch::try_new(Entry::<K, V>::schema(), columns)?);
         }
         Ok(())
@@ -275,9 +293,11 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
         self.entries.insert_unique(hash(&entry), entry, hash);
     }
 
+    /// Drops entries. The log must have all changes, or the next snapshot must be a full one.
     fn retain(&mut self, mut keeps: impl FnMut(&mut Entry<K, V>) -> bool) {
         let mut heap_bytes = 0;
         self.entries.retain(|entry| {
+            self.deltas.iter().for_each(|deltas| (deltas.mark_logged)(&mut entry.value));
             let is_kept = keeps(entry);
             heap_bytes += if is_kept { entry.heap_bytes as usize } else { 0 };
             is_kept

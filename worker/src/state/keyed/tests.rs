@@ -10,7 +10,7 @@ use std::{
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
 use proptest::prelude::*;
 
-use super::{KeyedState, KeyedStateOptions, TimeDomain, Timers};
+use super::{DeltaEncoding, KeyedState, KeyedStateOptions, TimeDomain, Timers};
 use crate::state::{ChunkId, Restored, Snapshot, StateChunk, local_disk::LocalDisk};
 
 type State = KeyedState<String, Vec<i64>>;
@@ -192,4 +192,49 @@ fn a_key_may_have_a_million_timers() {
     assert_eq!(timers.firsts(), [Some(0), Some(-1), None]);
     assert!(std::iter::from_fn(|| timers.pop_due(TimeDomain::Event, i64::MAX)).eq(0..COUNT));
     assert_eq!((timers.firsts(), timers.heap_bytes()), ([None, Some(-1), None], 0));
+}
+
+#[test]
+fn the_versions_of_a_hot_key_do_not_pile_up_in_checkpoints() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut state = state(folder.path(), 1 << 30, None);
+    let mut files = Files::default();
+    for version in 0..30 {
+        state.update("hot".to_owned(), |_, value, _| *value = vec![version; 1 << 17]);
+        assert!(files.store(state.snapshot().unwrap()).len() < 25);
+    }
+}
+
+#[test]
+fn deltas_are_completed_in_order_across_spills() {
+    // A value starts with the number of its elements that are logged, and a delta with -1.
+    let encoding = || DeltaEncoding::<Vec<i64>> {
+        delta: |value| (value[0] > 0).then(|| [&[-1][..], &value[value[0] as usize..]].concat()),
+        mark_logged: |value| value[0] = value.len() as i64,
+        complete: |value, earlier| {
+            if value[0] < 0 {
+                *value = [&earlier[..], &value[1..]].concat();
+            }
+            true
+        },
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let mut first = state(folder.path(), 1 << 30, None);
+    first.log_deltas(encoding());
+    let mut files = Files::default();
+    let mut chunks = Vec::new();
+    for round in 0..6 {
+        // Few changed keys are found by their hashes, and many by a scan.
+        for key in 0..if round % 2 == 0 { 100 } else { 1 } {
+            first.update(format!("{key}"), |_, value, _| value.extend([round; 50]));
+        }
+        chunks = files.store(first.snapshot().unwrap());
+    }
+    assert_eq!(chunks[1].bytes(), chunks[5].bytes());
+    let mut second = state(folder.path(), SMALL_POOL_BYTES, None);
+    second.log_deltas(encoding());
+    second.restore(Restored { chunks, ..Restored::default() }).unwrap();
+    for key in ["0", "99"] {
+        assert_eq!(read(&mut second, key)[1..], read(&mut first, key)[1..]);
+    }
 }
