@@ -19,6 +19,8 @@ use thalweg_plan::unchecked;
 const SHORT_BYTES: usize = 16;
 /// A view's offset has 32 bits, so its strings go on in a new buffer after this many bytes.
 const VIEWED_BYTES_MAX: usize = 1 << 30;
+/// Strings of this size in all get a buffer of their own, because a buffer that grows copies them again.
+const OWN_BUFFER_BYTES_MIN: usize = 16 << 10;
 
 /// One column of a batch that is being filled.
 pub struct ColumnGatherer {
@@ -179,8 +181,13 @@ impl Views {
         if buffers.is_empty() {
             return;
         }
+        let is_shared = rows.len() > self.copied_rows_max || {
+            let lengths = self.views[first..].iter().map(|view| *view as u32 as usize);
+            let used = lengths.filter(|length| *length > MAX_INLINE_VIEW_LEN as usize).sum();
+            self.share_or_reserve(used, buffers)
+        };
         let long = self.views[first..].iter_mut().filter(|view| **view as u32 > MAX_INLINE_VIEW_LEN);
-        if rows.len() > self.copied_rows_max {
+        if is_shared {
             self.full.extend((!self.bytes.is_empty()).then(|| fitted(take(&mut self.bytes))));
             for view in long {
                 let old = ByteView::from(*view);
@@ -197,6 +204,20 @@ impl Views {
             let string = &buffers[old.buffer_index as usize][old.offset as usize..][..old.length as usize];
             self.bytes.extend_from_slice(string);
         }
+    }
+
+    /// Returns whether strings of `used` bytes are most of `buffers`. If not, makes room for their copies.
+    fn share_or_reserve(&mut self, used: usize, buffers: &[Buffer]) -> bool {
+        if used >= OWN_BUFFER_BYTES_MIN {
+            if buffers.iter().map(|buffer| buffer.capacity().max(buffer.len())).sum::<usize>()
+                <= used + used / 2
+            {
+                return true;
+            }
+            self.full.extend((!self.bytes.is_empty()).then(|| fitted(take(&mut self.bytes))));
+        }
+        self.bytes.reserve(used.min(VIEWED_BYTES_MAX));
+        false
     }
 
     fn finish(mut self, nulls: Option<NullBuffer>) -> StringViewArray {
@@ -275,6 +296,19 @@ mod tests {
                 is_shared
             );
         }
+    }
+
+    #[test]
+    fn large_strings_are_copied_at_most_once() {
+        let strings = StringViewArray::from_iter_values(["a", "b", "c"].map(|it| it.repeat(1 << 15))).gc();
+        let column: ArrayRef = Arc::new(strings.clone());
+        let mut gathered = ColumnGatherer::new(&DataType::Utf8View, 100);
+        for rows in [vec![2], vec![1], vec![0, 1, 2]] {
+            gathered.push(&column, &rows.into()).unwrap();
+        }
+        let found = gathered.finish().unwrap();
+        assert_eq!(&found, &compute::take(&column, &UInt32Array::from(vec![2, 1, 0, 1, 2]), None).unwrap());
+        assert!(found.as_string_view().data_buffers()[2].ptr_eq(&strings.data_buffers()[0]));
     }
 
     #[test]

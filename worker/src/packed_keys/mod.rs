@@ -57,6 +57,12 @@ impl PackedKeys {
         })
     }
 
+    /// Gives nearby buckets to keys that are close in their last word, instead of their first. The table must be new.
+    pub fn cluster_by_last_word(&mut self) {
+        let last = self.table.width() - 1;
+        self.columns.iter_mut().for_each(|column| column.word = last - column.word);
+    }
+
     /// Returns the number of distinct keys.
     pub fn len(&self) -> usize {
         self.table.len()
@@ -160,6 +166,7 @@ mod tests {
         ];
         let batch = RecordBatch::try_from_iter(columns).unwrap();
         let (mut keys, mut groups) = (PackedKeys::new(&batch.schema()).unwrap(), Vec::new());
+        keys.cluster_by_last_word();
         for (count, width) in
             [3, 3, 4, 5, 6, 6, 6, 6].into_iter().enumerate().map(|(row, width)| (row + 1, width))
         {

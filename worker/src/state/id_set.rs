@@ -9,9 +9,11 @@ pub struct IdSet {
 
 impl IdSet {
     /// Adds an id and returns whether it was new.
+    #[inline]
     pub fn mark(&mut self, number: usize) -> bool {
         if number >= self.marked.len() {
-            self.marked.resize(number + 1, false);
+            // New ids come one after the other, and each resize is a call.
+            self.marked.resize((number + 1).next_multiple_of(64), false);
         }
         let new = !std::mem::replace(&mut self.marked[number], true);
         if new {

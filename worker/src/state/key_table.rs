@@ -55,6 +55,15 @@ impl KeyTable {
         Self::of(schema, false)
     }
 
+    /// Creates a table whose keys are a group and a value. Values that are close, as recent ids are, share cache lines.
+    pub fn of_group_values(schema: SchemaRef) -> Result<Self> {
+        let mut table = Self::new(schema)?;
+        if let Kind::Packed(keys) = &mut table.kind {
+            keys.cluster_by_last_word();
+        }
+        Ok(table)
+    }
+
     fn of(schema: SchemaRef, stores_keys: bool) -> Result<Self> {
         let integers = match schema.fields().as_ref() {
             [only] => integer_keys(only.data_type()),

@@ -57,12 +57,12 @@ impl Rows<'_> {
         match (self.valid(), self.weights) {
             (None, None) => rows.for_each(|(row, group)| take(row, group, 1)),
             (None, Some(weights)) => rows.for_each(|(row, group)| take(row, group, weights.value(row))),
-            (Some(valid), None) => {
-                rows.filter(|(row, _)| valid.is_valid(*row)).for_each(|(row, group)| take(row, group, 1));
+            // A branch for each row would be mispredicted as often as a filter's result changes.
+            (Some(valid), weights) => {
+                for row in valid.valid_indices() {
+                    take(row, self.groups[row], weights.map_or(1, |weights| weights.value(row)));
+                }
             }
-            (Some(valid), Some(weights)) => rows
-                .filter(|(row, _)| valid.is_valid(*row))
-                .for_each(|(row, group)| take(row, group, weights.value(row))),
         }
     }
 }

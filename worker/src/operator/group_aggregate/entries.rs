@@ -70,7 +70,7 @@ impl Entries {
         let count = Arc::new(Field::new("count", DataType::Int64, false));
         let state: Vec<_> = keys.fields().iter().cloned().chain(values).chain([count]).collect();
         Ok(Self {
-            table: KeyTable::new(Arc::new(Schema::new(entry)))?,
+            table: KeyTable::of_group_values(Arc::new(Schema::new(entry)))?,
             counts: Vec::new(),
             live: 0,
             touched: IdSet::default(),
@@ -115,18 +115,22 @@ impl Entries {
         self.table.intern(columns, columns[0].len())?;
         self.counts.resize(self.table.count(), 0);
         let numbers = self.table.numbers();
-        let mut rows = Vec::with_capacity(numbers.len());
+        let mut rows = Vec::<u32>::with_capacity(numbers.len());
         let mut signs = Vec::with_capacity(numbers.len());
         let Some(weights) = weights else {
             // Without retractions, only presence matters, so the count stays at 1.
+            // The loop has no branch, because the processor could not predict which values are new.
+            rows.resize(numbers.len(), 0);
+            let mut new = 0;
             for (row, number) in numbers.iter().enumerate() {
-                if self.counts[*number] == 0 {
-                    self.counts[*number] = 1;
-                    self.dirty.mark(*number);
-                    rows.push(row as u32);
-                    signs.push(1);
-                }
+                let is_new = self.counts[*number] == 0;
+                self.counts[*number] += i64::from(is_new);
+                rows[new] = row as u32;
+                new += usize::from(is_new);
             }
+            rows.truncate(new);
+            rows.iter().for_each(|row| _ = self.dirty.mark(numbers[*row as usize]));
+            signs.resize(new, 1);
             self.live += rows.len();
             return Ok((rows, signs));
         };
@@ -240,7 +244,7 @@ impl Entries {
         debug_assert!(self.dirty.list().is_empty());
         let mut new_id = vec![u32::MAX; groups_before];
         groups.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
-        let mut table = KeyTable::new(self.table.schema().clone())?;
+        let mut table = KeyTable::of_group_values(self.table.schema().clone())?;
         let mut counts = Vec::new();
         let live = if groups.is_empty() { Vec::new() } else { self.live() };
         for part in live.chunks(PART_ROWS) {

@@ -109,25 +109,32 @@ struct Probe {
     /// The incoming row to pair next, and the stored row to start at if it has had some of its pairs.
     next_pair: (usize, Option<u32>),
     is_paired: bool,
-    matches: Matches,
+    matches: MatchCounts,
 }
 
 /// Candidate pairs, as indices of an incoming row and of a stored row of the other side.
-#[derive(Default)]
-struct Pairs {
+struct CandidatePairs {
     incoming: Vec<u32>,
     stored: Vec<u32>,
     weights: Vec<i64>,
 }
 
-impl Pairs {
+impl CandidatePairs {
+    fn with_capacity(pairs: usize) -> Self {
+        Self {
+            incoming: Vec::with_capacity(pairs),
+            stored: Vec::with_capacity(pairs),
+            weights: Vec::with_capacity(pairs),
+        }
+    }
+
     fn len(&self) -> usize {
         self.incoming.len()
     }
 }
 
 /// The effect of one batch on match counts. A match count is the total weight of a row's matches.
-struct Matches {
+struct MatchCounts {
     /// The match count of each incoming row.
     incoming: Vec<i64>,
     /// The affected rows of the other side, each with its match count before the batch.
@@ -267,7 +274,7 @@ impl Join {
         let signs = if changes_others { self.signs_by_key(side, &incoming, &keys) } else { Vec::new() };
         let singles = self.singles_by_key(1 - side, &signs, -1);
         let next_pair = (if needs_pairs { 0 } else { rows }, None);
-        let matches = Matches { incoming: vec![0; rows], before: Vec::new() };
+        let matches = MatchCounts { incoming: vec![0; rows], before: Vec::new() };
         Ok(Some(Probe { side, incoming, keys, signs, singles, next_pair, is_paired: false, matches }))
     }
 
@@ -301,9 +308,9 @@ impl Join {
     }
 
     /// Returns the next candidate pairs, as many as fit into a batch.
-    fn next_pairs(&self, probe: &mut Probe) -> Pairs {
+    fn next_pairs(&self, probe: &mut Probe) -> CandidatePairs {
         let other = &self.sides[1 - probe.side];
-        let mut pairs = Pairs::default();
+        let mut pairs = CandidatePairs::with_capacity(probe.keys.len().min(BATCH_ROWS));
         let (first_row, mut first_stored) = probe.next_pair;
         for (row, key) in probe.keys.iter().enumerate().skip(first_row) {
             let Some(first) = first_stored.take().or_else(|| other.with_key(*key).next()) else { continue };
@@ -327,15 +334,20 @@ impl Join {
         &mut self,
         side: usize,
         incoming: &Incoming,
-        pairs: Pairs,
-        matches: &mut Matches,
+        pairs: CandidatePairs,
+        matches: &mut MatchCounts,
         next: Option<&mut Next<'_>>,
     ) -> Result<()> {
         if pairs.len() == 0 {
             return Ok(());
         }
         let rows = UInt32Array::from(pairs.incoming);
-        let own = incoming.rows.columns().iter().map(|column| Ok(take(column, &rows, None)?));
+        // In a join on a foreign key, each row usually has one match.
+        let is_each_once = rows.values().iter().copied().eq(0..incoming.rows.num_rows() as u32);
+        let own = incoming.rows.columns().iter().map(|column| match is_each_once {
+            true => Ok(Arc::clone(column)),
+            false => Ok(take(column, &rows, None)?),
+        });
         let mut columns = own.collect::<Result<Vec<_>>>()?;
         let others = self.sides[1 - side].take(&pairs.stored)?;
         match side {
@@ -357,8 +369,10 @@ impl Join {
         };
         let mut weights = pairs.weights;
         if let Some(mask) = holds {
-            let passed: Vec<usize> = (0..weights.len()).filter(|at| mask.value(*at)).collect();
-            self.count_matches(side, incoming, &rows, &pairs.stored, &passed, matches);
+            let passed: Vec<usize> = mask.values().set_indices().collect();
+            if self.counts_matches() {
+                self.count_matches(side, incoming, &rows, &pairs.stored, &passed, matches);
+            }
             weights = passed.iter().map(|at| weights[*at]).collect();
         }
         match next {
@@ -377,7 +391,7 @@ impl Join {
         rows: &UInt32Array,
         stored: &[u32],
         passed: &[usize],
-        matches: &mut Matches,
+        matches: &mut MatchCounts,
     ) {
         let other = &mut self.sides[1 - side];
         for at in passed {
@@ -414,7 +428,7 @@ impl Join {
     /// [`sign`](Self::sign). Without a filter, a row has a match if the other side has its key.
     fn signs_by_key(&self, side: usize, incoming: &Incoming, keys: &[usize]) -> Vec<(usize, i64)> {
         let mut change = Vec::new();
-        let mut by_key = std::collections::HashMap::new();
+        let mut by_key = foldhash::HashMap::default();
         for (row, key) in keys.iter().enumerate() {
             let at = *by_key.entry(*key).or_insert_with(|| {
                 change.push((*key, 0));
