@@ -15,16 +15,18 @@ use super::{
     columns::FileColumn,
     integers::Encoding,
     message,
-    stream::{Content, Stream},
+    stream::{Stream, StreamEncoding},
     strings::Dictionary,
     stripe::{ENTRY_POSITIONS, Stripe},
     time::Rebased,
-    values::{Layout, Values, offsets, spread, spread_bits},
+    values::{ValueDecoder, ValueEncoding, offsets, spread, spread_bits},
 };
 use crate::schema;
 
 /// This many NULLs take little memory, so that wrong statistics need not fail the read.
 const UNCHECKED_VALUES_MAX: u64 = 1 << 20;
+/// The limit for one batch if neither a stream nor statistics confirm the number of elements.
+const UNCONFIRMED_VALUES_MAX: usize = 1 << 24;
 
 /// One node of the tree of types.
 pub struct TreeReader {
@@ -36,7 +38,7 @@ pub struct TreeReader {
     /// Set for a list or a map.
     lengths: Option<Stream>,
     /// Set unless the column is nested.
-    values: Option<Values>,
+    values: Option<ValueDecoder>,
     /// One for each child of `data_type`. `None` is read as NULL.
     children: Vec<Option<TreeReader>>,
 }
@@ -55,10 +57,10 @@ impl TreeReader {
             id,
             value_count: *value_count,
             data_type: data_type.clone(),
-            present: Some(stripe.stream(id, Kind::Present, Content::Bits))
+            present: Some(stripe.stream(id, Kind::Present, StreamEncoding::Bits))
                 .filter(|bits| !bits.range.is_empty()),
-            lengths: has_lengths.then(|| stripe.stream(id, Kind::Length, Content::Integers(unsigned))),
-            values: has_values.then(|| Values::new(stripe, stored, data_type, rebased)).transpose()?,
+            lengths: has_lengths.then(|| stripe.stream(id, Kind::Length, StreamEncoding::Integers(unsigned))),
+            values: has_values.then(|| ValueDecoder::new(stripe, stored, data_type, rebased)).transpose()?,
             children: children.iter().map(child).collect::<Result<_, _>>()?,
         })
     }
@@ -102,14 +104,15 @@ impl TreeReader {
 
     pub fn dictionary(&self) -> Option<&Dictionary> {
         match &self.values.as_ref()?.layout {
-            Layout::Dictionary(dictionary) => Some(dictionary),
+            ValueEncoding::Dictionary(dictionary) => Some(dictionary),
             _ => None,
         }
     }
 
     /// Reads the next rows. A column with a [dictionary](Self::dictionary) returns their codes.
     pub fn read_encoded(&mut self, rows: usize) -> Result<ArrayRef, Cause> {
-        let Some(Values { data, layout: Layout::Dictionary(dictionary) }) = &mut self.values else {
+        let Some(ValueDecoder { data, layout: ValueEncoding::Dictionary(dictionary) }) = &mut self.values
+        else {
             return self.read(rows, None);
         };
         let nulls = read_nulls(self.present.as_mut(), rows, None)?;
@@ -130,10 +133,8 @@ impl TreeReader {
             });
         }
         // Without a child to read, no stream would show that the length of a list is corrupt.
-        if self.children.iter().all(Option::is_none)
-            && self.value_count.is_some_and(|stated| count as u64 > stated.max(UNCHECKED_VALUES_MAX))
-        {
-            return Err("lists or maps have more elements than the file's statistics count".into());
+        if self.children.iter().all(Option::is_none) {
+            self.check_count(count)?;
         }
         let fields = schema::children(&self.data_type);
         let mut read_children = |rows: usize, nulls: Option<&NullBuffer>| -> Result<Vec<ArrayRef>, Cause> {
@@ -164,8 +165,23 @@ impl TreeReader {
         })
     }
 
+    fn check_count(&self, count: usize) -> Result<(), Cause> {
+        match self.value_count {
+            Some(stated) if count as u64 > stated.max(UNCHECKED_VALUES_MAX) => {
+                Err("lists or maps have more elements than the file's statistics count".into())
+            }
+            None if self.present.is_none() && count > UNCONFIRMED_VALUES_MAX => Err(format!(
+                "the lists or maps of one batch have {count} elements in ORC column {}, and the limit is \
+                 {UNCONFIRMED_VALUES_MAX} unless the file has statistics or one of the fields that are read",
+                self.id
+            )
+            .into()),
+            _ => Ok(()),
+        }
+    }
+
     fn streams(&mut self) -> Vec<&mut Stream> {
-        let values = self.values.iter_mut().flat_map(Values::streams);
+        let values = self.values.iter_mut().flat_map(ValueDecoder::streams);
         self.present.iter_mut().chain(&mut self.lengths).chain(values).collect()
     }
 }
