@@ -22,7 +22,7 @@ pub struct Partition {
     assigned: Instant,
     /// The next offset to fetch.
     pub next: i64,
-    stop: Option<i64>,
+    pub stop: Option<i64>,
     /// The end of the readable records, as of the latest response.
     end: Option<i64>,
     /// The epoch of the leader whose log is known to hold what was fetched.
