@@ -64,7 +64,7 @@ impl ByteBudget {
         }
     }
 
-    /// Returns the limit in bytes.
+    /// Returns the bytes that may be held at once.
     pub fn limit(&self) -> usize {
         self.usage.lock().limit
     }

@@ -1,7 +1,8 @@
-//! Bounds the rows in flight between two streaming tasks, wherever they wait: in a queue, a socket or a decoder.
+//! Bounds the rows in flight between two streaming tasks, wherever they wait: in a queue, a socket or a
+//! decoder.
 //!
-//! The consumer reports how many rows of a channel it has processed, and how many more it can process in the time
-//! of two batches. A producer that is so far ahead reads no more input. Signals need no credit.
+//! The consumer reports how many rows of a channel it has processed, and how many more it can process in the
+//! time of two batches. A producer that is so far ahead reads no more input. Signals need no credit.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,8 @@ pub struct RowCredit {
     pub processed_rows: u64,
     /// The producer waits while this many further rows are in flight.
     pub window_rows: u64,
-    /// The rows of this channel that the consumer and the tasks after it can process in the time of one batch.
+    /// The rows of this channel that the consumer and the tasks after it can process in the time of one
+    /// batch.
     pub batch_rows: u64,
 }
 
@@ -51,8 +53,8 @@ pub struct RowWindow {
 }
 
 impl RowWindow {
-    /// Returns whether a batch of `rows` should be merged with one that is queued behind it. Hash edges and buffer
-    /// timeouts divide batches, and a slow consumer would otherwise pay its fixed cost for each part.
+    /// Returns whether a batch of `rows` should be merged with one that is queued behind it. Hash edges and
+    /// buffer timeouts divide batches, and a slow consumer would otherwise pay its fixed cost for each part.
     pub fn wants_more(&self, rows: u64) -> bool {
         rows < self.reported.window_rows && self.reported.window_rows < FULL_BATCH_ROWS
     }
@@ -65,8 +67,8 @@ impl RowWindow {
         self.task_rows = task_rows;
     }
 
-    /// Records that the consumer asks for the next event, and can take `limit_rows` from all its `producers` in
-    /// the time of one batch. Returns a credit if one is worth sending.
+    /// Records that the consumer asks for the next event, and can take `limit_rows` from all its `producers`
+    /// in the time of one batch. Returns a credit if one is worth sending.
     pub fn asked(&mut self, limit_rows: u64, producers: usize) -> Option<RowCredit> {
         let rows = std::mem::take(&mut self.current_rows);
         if rows == 0 {

@@ -272,7 +272,8 @@ impl RemoteChannel {
         self.connection.send(Frame::RowCredit(self.id, credit));
     }
 
-    /// Returns credit in quarters of the window, or once nothing more has arrived: a block may need all of it.
+    /// Returns credit in quarters of the window, or once nothing more has arrived: a block may need all of
+    /// it.
     fn return_credit(&mut self) {
         if self.owed_bytes > 0 && (self.owed_bytes >= self.window_bytes / 4 || self.incoming.is_empty()) {
             self.connection.send(Frame::Credit(self.id, std::mem::take(&mut self.owed_bytes)));

@@ -222,7 +222,9 @@ impl ChannelSender {
         let mut sending = pin!(self.send_items(queue));
         loop {
             tokio::select! {
-                sent = &mut sending => return sent.map_err(|why| FetchFailed { partition: request.partition, why }),
+                sent = &mut sending => {
+                    return sent.map_err(|why| FetchFailed { partition: request.partition, why });
+                }
                 Ok(()) = row_credits.changed() => {
                     producer.send_replace(*row_credits.borrow());
                 }

@@ -209,9 +209,8 @@ impl Views {
     /// Returns whether strings of `used` bytes are most of `buffers`. If not, makes room for their copies.
     fn share_or_reserve(&mut self, used: usize, buffers: &[Buffer]) -> bool {
         if used >= OWN_BUFFER_BYTES_MIN {
-            if buffers.iter().map(|buffer| buffer.capacity().max(buffer.len())).sum::<usize>()
-                <= used + used / 2
-            {
+            let held: usize = buffers.iter().map(|buffer| buffer.capacity().max(buffer.len())).sum();
+            if held <= used + used / 2 {
                 return true;
             }
             self.full.extend((!self.bytes.is_empty()).then(|| fitted(take(&mut self.bytes))));

@@ -45,7 +45,7 @@ use super::{
 };
 use crate::{counters::TaskCounters, with_schema::with_schema};
 
-/// Larger batches are not worth a copy.
+/// Merging of queued batches stops at this size, because larger ones are not worth a copy.
 const MERGED_BYTES_MAX: usize = 1 << 20;
 
 /// The bytes that may be in flight to one gate. They are divided among its channels, within the limits below.

@@ -42,13 +42,13 @@ impl Lane {
         batch: &RecordBatch,
         rows: Option<UInt32Array>,
     ) -> Result<Vec<RecordBatch>, ArrowError> {
+        let is_nested = || self.schema.fields().iter().any(|field| field.data_type().is_nested());
+        let is_large =
+            |rows: usize| rows > self.capacity / 4 || (rows >= LARGE_NESTED_ROWS_MIN && is_nested());
         let rows = match rows {
             Some(rows) => rows,
             // A batch that is already large is not worth a copy.
-            None if batch.num_rows() > self.capacity / 4
-                || batch.num_rows() >= LARGE_NESTED_ROWS_MIN
-                    && self.schema.fields().iter().any(|field| field.data_type().is_nested()) =>
-            {
+            None if is_large(batch.num_rows()) => {
                 return Ok(self.flush()?.into_iter().chain([batch.clone()]).collect());
             }
             None => UInt32Array::from_iter_values(0..batch.num_rows() as u32),

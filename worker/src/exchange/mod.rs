@@ -2,8 +2,8 @@
 //!
 //! A producer divides its rows into subpartitions, one per consumer ([`partitioner`], [`result_partition`]).
 //!
-//! - On a pipelined edge, a subpartition is a queue. Its bytes are bounded ([`budget`]), and a stream's rows in
-//!   flight follow the consumer's throughput ([`credit`]).
+//! - On a pipelined edge, a subpartition is a queue. Its bytes are bounded ([`budget`]), and a stream's rows
+//!   in flight follow the consumer's throughput ([`credit`]).
 //! - On a blocking edge, a subpartition is part of a [`shuffle_file`].
 //!
 //! The [`partition_store`] holds both kinds. A consumer's [`input_gate`] reads them directly from the local

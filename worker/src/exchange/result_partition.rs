@@ -324,8 +324,8 @@ impl PartitionWriter {
         Ok(self.partition.demand())
     }
 
-    /// Waits until each consumer has credit for more rows. It follows a write, so that no further batch is read
-    /// that a barrier would wait behind.
+    /// Waits until each consumer has credit for more rows. It follows a write, so that no further batch is
+    /// read that a barrier would wait behind.
     pub async fn wait_for_room(&mut self) {
         let Some(first) = self.first_credit else { return };
         for queue in self.partition.queues() {

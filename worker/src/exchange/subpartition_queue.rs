@@ -131,7 +131,8 @@ impl QueueWriter {
         *self.credit.borrow()
     }
 
-    /// Returns all rows sent, and the rows that the consumer takes in one batch. One that is gone sets no limit.
+    /// Returns all rows sent, and the rows that the consumer takes in one batch. One that is gone sets no
+    /// limit.
     pub fn sent_and_batch_rows(&self, first: RowCredit) -> (u64, u64) {
         let credit =
             if self.items.is_closed() { RowCredit::UNLIMITED } else { self.credit().unwrap_or(first) };
@@ -148,7 +149,7 @@ impl QueueWriter {
         }
     }
 
-    /// Returns the queue's capacity.
+    /// Returns the queued bytes at which the producer waits.
     pub fn limit_bytes(&self) -> usize {
         self.budget.limit()
     }
@@ -176,7 +177,8 @@ impl QueueReader {
         self.items.recv().await
     }
 
-    /// Returns where the consumer's credits go. The producer stops waiting for them once all clones are dropped.
+    /// Returns where the consumer's credits go. The producer stops waiting for them once all clones are
+    /// dropped.
     pub fn credits(&self) -> &watch::Sender<Option<RowCredit>> {
         &self.credit
     }

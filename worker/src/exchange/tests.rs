@@ -1,4 +1,5 @@
-//! Tests a blocking exchange with thousands of subpartitions and a stream's row credit, within a worker and between two.
+//! Tests a blocking exchange with thousands of subpartitions and a stream's row credit, within a worker and
+//! between two.
 
 use std::{fs, ops::Range, pin::pin, sync::Arc};
 

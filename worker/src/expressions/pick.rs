@@ -1,5 +1,5 @@
-//! A `CASE` that picks among columns, constants and simple arithmetic. DataFusion copies the remaining rows of
-//! every column that it reads for each branch, which for a `ROW` means all its fields.
+//! A `CASE` that picks among columns, constants and simple arithmetic. DataFusion copies the remaining rows
+//! of every column that it reads for each branch, which for a `ROW` means all its fields.
 
 use std::{fmt, sync::Arc};
 

@@ -528,8 +528,8 @@ impl TaskAttempt {
         }
     }
 
-    /// Returns the lease for the sink's writes. A restarted stream first waits until that of a lost worker has
-    /// expired. A batch task need not, since all its attempts write the same rows.
+    /// Returns the lease for the sink's writes. A restarted stream first waits until that of a lost worker
+    /// has expired. A batch task need not, since all its attempts write the same rows.
     async fn lease(&self, sink: &SinkDescriptor, environment: &TaskEnvironment) -> Lease {
         if environment.connectors.sink_guarantees(sink).is_none_or(|sink| sink.fencing != Fencing::Lease) {
             return Lease::default();

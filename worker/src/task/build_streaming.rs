@@ -48,8 +48,8 @@ use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
-        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, Producers, SourceInput, TableWatermark,
-        TaskInput, Timing, check_ranges, start_together,
+        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, ProducerStreams, SourceInput,
+        TableWatermark, TaskInput, Timing, check_ranges, start_together,
     },
     lookups,
     streaming::StreamingTask,
@@ -289,7 +289,7 @@ impl StreamingParts<'_> {
 }
 
 /// Keeps producers from holding the watermark back. A stream of rules has few rows, or no event time at all.
-fn always_idle(producers: Producers) -> Producers {
+fn always_idle(producers: ProducerStreams) -> ProducerStreams {
     let is_kept = |event: &Event| {
         std::future::ready(!matches!(event, Event::Signal(Signal::Watermark(_) | Signal::Announcement(_))))
     };
@@ -304,7 +304,8 @@ fn takes_checkpoints(descriptor: &TaskDescriptor) -> bool {
     option(descriptor, &options::CHECKPOINT_INTERVAL).is_ok_and(|interval| !interval.is_zero())
 }
 
-/// Returns the size of the first batches. No task knows yet how slow a row is, so a job with checkpoints tries one.
+/// Returns the size of the first batches. No task knows yet how slow a row is, so a job with checkpoints
+/// tries one.
 fn first_rows(descriptor: &TaskDescriptor, context: &TaskContext) -> usize {
     if takes_checkpoints(descriptor) { 1 } else { context.session_config().batch_size() }
 }
@@ -351,7 +352,12 @@ struct InputOpener<'a> {
 }
 
 impl InputOpener<'_> {
-    fn both_sides(&self, kind: &TwoInputKind, mut producers: Producers, right: Producers) -> Producers {
+    fn both_sides(
+        &self,
+        kind: &TwoInputKind,
+        mut producers: ProducerStreams,
+        right: ProducerStreams,
+    ) -> ProducerStreams {
         producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
         match kind {
             TwoInputKind::Join(_) | TwoInputKind::IntervalJoin(_) if takes_checkpoints(self.descriptor) => {
@@ -491,7 +497,7 @@ impl InputOpener<'_> {
         side: Side,
         edges: &[EdgeId],
         columns: &[u8],
-    ) -> Result<Producers, TaskError> {
+    ) -> Result<ProducerStreams, TaskError> {
         let schema: SchemaRef =
             codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
         let window = Some(RowWindow::default());

@@ -89,7 +89,8 @@ impl StreamOutput {
         Ok(Self { edges, late, last, counters })
     }
 
-    /// Bounds the rows in flight on each edge by the consumers' credits, and until those come by `first_rows`.
+    /// Bounds the rows in flight on each edge by the consumers' credits, and until those come by
+    /// `first_rows`.
     pub fn limit_rows(&mut self, first_rows: usize) {
         self.edges.iter_mut().chain(&mut self.late).for_each(|edge| edge.limit_rows(first_rows));
     }

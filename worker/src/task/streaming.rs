@@ -300,8 +300,8 @@ impl StreamingTask {
         counters.records_late.raise_to(late);
         if self.late_told.is_none() && self.late.is_none() {
             guarantees::warn(
-                "the job has dropped late rows, which arrived behind the watermark; allow a longer watermark delay \
-                 or idle timeout, or keep them with `table.exec.late-rows.table`",
+                "the job has dropped late rows, which arrived behind the watermark; allow a longer \
+                 watermark delay or idle timeout, or keep them with `table.exec.late-rows.table`",
             );
         }
         if self.late_told.is_none_or(|warned| warned.elapsed() >= LATE_WARNING_INTERVAL) {

@@ -18,7 +18,7 @@ use super::{BuildContext, to_usize};
 use crate::operator::{
     over::{self, Over, OverByArrival},
     over_partitions::{self, OverPartitions, SettledOver, SettledShape},
-    session::{SessionContent, SessionWindows, Shape},
+    session::{SessionContent, SessionOptions, SessionWindows},
     sub_plan::SubPlan,
     traits::Operator,
     window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
@@ -82,7 +82,7 @@ impl BuildContext<'_> {
             MemoryLimit::Finite(bytes) => SESSION_BUFFER_BYTES_MAX.min(bytes / SESSION_BUFFER_DIVISOR),
             MemoryLimit::Infinite | MemoryLimit::Unknown => SESSION_BUFFER_BYTES_MAX,
         };
-        let shape = Shape {
+        let shape = SessionOptions {
             gap_ms,
             time: time as usize,
             output,

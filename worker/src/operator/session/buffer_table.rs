@@ -33,7 +33,7 @@ impl SessionWindows {
         let contents = self.content.copy(self.runs.all.len())?;
         for (runs, contents) in self.runs.all.chunks(STEP_KEYS).zip(contents.chunks(STEP_KEYS)) {
             let columns = self.runs.keys.take(&Vec::from_iter(runs.iter().map(|run| run.key)))?;
-            let keys = stored_keys(&columns, runs.len(), self.shape.key_groups)?;
+            let keys = stored_keys(&columns, runs.len(), self.options.key_groups)?;
             let rows = runs
                 .iter()
                 .enumerate()

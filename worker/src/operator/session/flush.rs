@@ -1,8 +1,8 @@
-//! Moves runs to keyed state: at most checkpoints, when they fill their buffer, and before one of their
-//! sessions may close, which is about once in a gap.
+//! Moves runs to keyed state: at a checkpoint that does not use `buffer_table`, when they fill their buffer,
+//! and before one of their sessions may close, which is about once in a gap.
 //!
-//! In the last case, the sessions of new keys wait in a queue until the next flush. Short sessions close before
-//! that, and so never cost an entry and a timer.
+//! In the last case, the sessions of new keys wait in a queue until the next flush. Short sessions close
+//! before that, and so never cost an entry and a timer.
 
 use datafusion::error::Result;
 use thalweg_row::Row as _;
@@ -10,7 +10,7 @@ use thalweg_row::Row as _;
 use super::{
     content::{encoded_states, merged},
     operator::{STEP_BYTES, SessionWindows},
-    runs::Runs,
+    runs::RunBuffer,
     sessions::{Session, UNPAGED_BYTES_MAX},
     store::{DetachedSessions, STEP_KEYS, SessionRows},
     stored_key::{StoredKey, stored_keys},
@@ -30,7 +30,7 @@ impl SessionWindows {
             self.unstored_bytes = 0;
         }
         let bytes = self.runs.bytes() + self.content.bytes();
-        if bytes > self.shape.buffer_bytes
+        if bytes > self.options.buffer_bytes
             || self.buffer_memory.try_resize(bytes + self.unstored_bytes).is_err()
         {
             self.flush(FlushMode::All)?;
@@ -45,7 +45,7 @@ impl SessionWindows {
 
     /// Empties the buffer of runs.
     pub(super) fn flush(&mut self, flush: FlushMode) -> Result<()> {
-        let empty = Runs::new(self.runs.keys.schema(), self.shape.gap_ms)?;
+        let empty = RunBuffer::new(self.runs.keys.schema(), self.options.gap_ms)?;
         let flushed = std::mem::replace(&mut self.runs, empty);
         self.checkpoints_buffer = flush == FlushMode::KeepNewSessions;
         self.buffer_memory.free();
@@ -64,7 +64,7 @@ impl SessionWindows {
         let mut contents = contents.into_iter();
         for runs in flushed.all.chunks(STEP_KEYS) {
             let columns = flushed.keys.take(&Vec::from_iter(runs.iter().map(|run| run.key)))?;
-            let keys = stored_keys(&columns, runs.len(), self.shape.key_groups)?;
+            let keys = stored_keys(&columns, runs.len(), self.options.key_groups)?;
             self.store.state.load(&keys)?;
             let mut grown = Vec::new();
             for ((key, run), rows) in keys.into_iter().zip(runs).zip(&mut contents) {

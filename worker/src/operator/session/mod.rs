@@ -6,8 +6,8 @@
 //! the watermark reaches `window_end`, 1 ms after its `window_time`. The operator delays the watermark by 1
 //! ms so that its output is not late.
 //!
-//! A session has its rows in order of arrival. A row that merges two sessions follows all rows of the one that
-//! was opened first, and then all of the other.
+//! A session has its rows in order of arrival. A row that merges two sessions follows all rows of the one
+//! that was opened first, and then all of the other.
 
 mod encoded_rows;
 mod stored_key;
@@ -25,4 +25,4 @@ mod tests;
 mod order_tests;
 
 pub use content::SessionContent;
-pub use operator::{SessionWindows, Shape};
+pub use operator::{SessionOptions, SessionWindows};

@@ -1,5 +1,5 @@
-//! The operator of session windows. It collects rows in runs, flushes those to keyed state, and emits the sessions
-//! that a watermark closes.
+//! The operator of session windows. It collects rows in runs, flushes those to keyed state, and emits the
+//! sessions that a watermark closes.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 use super::{
     content::{SessionContent, merged},
     flush::{FlushMode, sort_by_end},
-    runs::Runs,
-    sessions::Sessions,
+    runs::RunBuffer,
+    sessions::OpenSessions,
     store::{DetachedSessions, STEP_KEYS, SessionRows, SessionStore},
     stored_key::{StoredKey, key_columns, stored_keys},
 };
@@ -42,8 +42,8 @@ use crate::{
 /// How many bytes of rows are decoded at a time.
 pub const STEP_BYTES: usize = 1 << 20;
 
-/// The configuration of a [`SessionWindows`] operator.
-pub struct Shape {
+/// What the plan and the job's options fix for a [`SessionWindows`] operator.
+pub struct SessionOptions {
     /// The longest pause between two rows of a session.
     pub gap_ms: i64,
     /// Index of the event-time column.
@@ -58,9 +58,9 @@ pub struct Shape {
 
 /// An aggregation over sessions, or the `SESSION` table function.
 pub struct SessionWindows {
-    pub(super) shape: Shape,
+    pub(super) options: SessionOptions,
     pub(super) content: SessionContent,
-    pub(super) runs: Runs,
+    pub(super) runs: RunBuffer,
     /// The latest time of all flushed rows.
     pub(super) last_ms: i64,
     /// Flushed runs that may close without entering keyed state, in the order of their ends.
@@ -79,19 +79,19 @@ pub struct SessionWindows {
 impl SessionWindows {
     /// Creates the operator. Without a `disk`, all state stays in memory.
     pub fn new(
-        shape: Shape,
+        options: SessionOptions,
         content: SessionContent,
         disk: Option<LocalDisk>,
         memory: MemoryReservation,
     ) -> Result<Self> {
-        let Shape { gap_ms, key_groups, .. } = shape;
+        let SessionOptions { gap_ms, key_groups, .. } = options;
         let buffer_memory = memory.new_empty();
-        let is_empty = |sessions: &Sessions| sessions.open.is_empty();
+        let is_empty = |sessions: &OpenSessions| sessions.open.is_empty();
         let state = KeyedState::new(KeyedStateOptions { is_empty, ttl: None, key_groups, disk, memory });
         Ok(Self {
-            runs: Runs::new(&content.key_schema()?, gap_ms)?,
+            runs: RunBuffer::new(&content.key_schema()?, gap_ms)?,
             store: SessionStore { state, gap_ms, fields: content.row_fields() },
-            shape,
+            options,
             content,
             last_ms: i64::MIN,
             unstored: DetachedSessions::new(),
@@ -106,15 +106,16 @@ impl SessionWindows {
 
     /// Drops the rows that join no open session, and whose own would be closed already.
     ///
-    /// This changes no stored session: to merge two before their runs are added would change the order of rows.
+    /// This changes no stored session: to merge two before their runs are added would change the order of
+    /// rows.
     fn without_late_rows(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
         self.store_unstored()?;
-        let gap_ms = self.shape.gap_ms;
-        let times = times(batch.column(self.shape.time))?.values();
+        let gap_ms = self.options.gap_ms;
+        let times = times(batch.column(self.options.time))?.values();
         let is_behind = |row: usize| times[row].saturating_add(gap_ms) <= self.progress.fired_ms;
         let ids = self.runs.key_ids(&self.content.keys(batch)?, times.len())?;
         let behind = Vec::from_iter((0..ids.len()).filter(|row| is_behind(*row)).map(|row| ids[row] as u32));
-        let keys = stored_keys(&self.runs.keys.take(&behind)?, behind.len(), self.shape.key_groups)?;
+        let keys = stored_keys(&self.runs.keys.take(&behind)?, behind.len(), self.options.key_groups)?;
         self.store.state.load(&keys)?;
         let mut keys = keys.iter();
         let mut is_kept = vec![true; ids.len()];
@@ -134,7 +135,7 @@ impl SessionWindows {
         let late =
             UInt32Array::from(Vec::from_iter((0..ids.len() as u32).filter(|row| !is_kept[*row as usize])));
         if !late.is_empty() {
-            self.progress.drop_late(&take_record_batch(batch, &late)?, self.shape.time)?;
+            self.progress.drop_late(&take_record_batch(batch, &late)?, self.options.time)?;
         }
         self.store.state.fit_memory()?;
         Ok(filter_record_batch(batch, &BooleanArray::from(is_kept))?)
@@ -146,7 +147,7 @@ impl SessionWindows {
 
     fn count_due_unstored(&self, until_ms: i64) -> usize {
         self.unstored
-            .partition_point(|(_, session)| session.last_ms.saturating_add(self.shape.gap_ms) <= until_ms)
+            .partition_point(|(_, session)| session.last_ms.saturating_add(self.options.gap_ms) <= until_ms)
     }
 
     fn has_due_sessions(&self, until_ms: i64) -> bool {
@@ -191,7 +192,7 @@ impl SessionWindows {
         let run_times = self.first_run_times(&Vec::from_iter(due.iter().map(|(key, _)| key)))?;
         let mut extended = Vec::new();
         for ((key, session), run_ms) in due.into_iter().zip(run_times) {
-            match run_ms <= session.last_ms.saturating_add(self.shape.gap_ms) {
+            match run_ms <= session.last_ms.saturating_add(self.options.gap_ms) {
                 true => extended.push((key, session)),
                 false => self.closed.push_back((key, session)),
             }
@@ -213,7 +214,7 @@ impl SessionWindows {
             keys = key_columns(kernel.key_schema(), sessions.iter().map(|(key, _)| key))?;
             row_sessions = Vec::from_iter(0..sessions.len());
         }
-        let Shape { output, schema, gap_ms, .. } = &self.shape;
+        let SessionOptions { output, schema, gap_ms, .. } = &self.options;
         let output = output.iter().zip(schema.fields()).map(|(output, field)| match output {
             OutputColumn::Key(at) => keys.get(*at as usize).cloned(),
             OutputColumn::Aggregate(at) => columns.get(*at as usize).cloned(),
@@ -237,7 +238,7 @@ impl SessionWindows {
 
 impl Operator for SessionWindows {
     fn process_batch(&mut self, mut batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
-        let Shape { time, gap_ms, .. } = self.shape;
+        let SessionOptions { time, gap_ms, .. } = self.options;
         if batch.column(time).null_count() > 0 {
             batch = filter_record_batch(&batch, &is_not_null(batch.column(time))?)?;
         }

@@ -112,7 +112,9 @@ proptest! {
             let mut expected = Vec::from_iter(model.iter().map(|session| row(session).map(Some)));
             expected.sort();
             let mut outputs = vec![run(|disk| aggregate(&function, disk), &inputs)];
-            outputs.extend((1..4).map(|step| run_with_checkpoints(aggregate(&function, None), &inputs, step)));
+            for step in 1..4 {
+                outputs.push(run_with_checkpoints(aggregate(&function, None), &inputs, step));
+            }
             if function.name() == "array_agg" {
                 outputs.extend(run_restored(|disk| aggregate(&function, disk), &inputs, key_group_of));
             }

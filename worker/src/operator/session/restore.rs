@@ -1,7 +1,7 @@
 //! Restores sessions from keyed state, or from the two tables of earlier releases.
 //!
-//! There, table 0 has the keys and the first and last time of each open session. Table 1 follows it, with input
-//! rows, or with partial aggregates whose pane is a time within their session.
+//! There, table 0 has the keys and the first and last time of each open session. Table 1 follows it, with
+//! input rows, or with partial aggregates whose pane is a time within their session.
 
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ impl SessionWindows {
         let width = fields.len();
         fields.extend(["first", "last"].map(|name| Arc::new(Field::new(name, DataType::Int64, false))));
         check_schema(rows, &Arc::new(Schema::new(fields)))?;
-        let keys = stored_keys(&rows.columns()[..width], rows.num_rows(), self.shape.key_groups)?;
+        let keys = stored_keys(&rows.columns()[..width], rows.num_rows(), self.options.key_groups)?;
         self.store.state.load(&keys)?;
         let first = rows.column(width).as_primitive::<Int64Type>();
         let last = rows.column(width + 1).as_primitive::<Int64Type>();
@@ -84,9 +84,9 @@ impl SessionWindows {
         check_schema(rows, self.content.state_schema())?;
         let (keys, time) = match self.content.kernel().map(|kernel| kernel.pane_column()) {
             Some(pane) => (rows.columns()[..pane].to_vec(), pane),
-            None => (self.content.keys(rows)?, self.shape.time),
+            None => (self.content.keys(rows)?, self.options.time),
         };
-        let keys = stored_keys(&keys, rows.num_rows(), self.shape.key_groups)?;
+        let keys = stored_keys(&keys, rows.num_rows(), self.options.key_groups)?;
         self.store.state.load(&keys)?;
         let times = cast(rows.column(time), &DataType::Int64)?;
         let times = times.as_primitive::<Int64Type>();

@@ -12,11 +12,11 @@ use crate::state::key_table::KeyTable;
 const NO_RUN: u32 = u32::MAX;
 
 /// The runs that keyed state does not have yet, oldest first.
-pub struct Runs {
+pub struct RunBuffer {
     gap_ms: i64,
     pub keys: KeyTable,
     by_key: Vec<KeyRuns>,
-    pub all: Vec<Run>,
+    pub all: Vec<SessionRun>,
     /// No session that has one of these runs ends earlier.
     pub first_end_ms: i64,
     /// If the order of rows matters: no row before these runs has a later time.
@@ -33,14 +33,14 @@ struct KeyRuns {
     older_last_ms: i64,
 }
 
-/// The key's id and the times of a run.
-pub struct Run {
+/// Successive rows of one session. `key` is an id in [`RunBuffer::keys`].
+pub struct SessionRun {
     pub key: u32,
     pub first_ms: i64,
     pub last_ms: i64,
 }
 
-impl Runs {
+impl RunBuffer {
     pub fn new(keys: &SchemaRef, gap_ms: i64) -> Result<Self> {
         let keys = KeyTable::new(Arc::clone(keys))?;
         Ok(Self {
@@ -67,7 +67,7 @@ impl Runs {
     pub fn add(&mut self, key: usize, time_ms: i64) -> usize {
         let runs = &mut self.by_key[key];
         runs.first_ms = runs.first_ms.min(time_ms);
-        let extends = |run: &Run| {
+        let extends = |run: &SessionRun| {
             let end_ms = run.last_ms.saturating_add(self.gap_ms);
             match self.earlier_last_ms {
                 None => run.first_ms <= time_ms.saturating_add(self.gap_ms) && time_ms <= end_ms,
@@ -86,7 +86,7 @@ impl Runs {
             newest => {
                 runs.older_last_ms = runs.older_last_ms.max(newest.map_or(i64::MIN, |run| run.last_ms));
                 runs.newest = self.all.len() as u32;
-                self.all.push(Run { key: key as u32, first_ms: time_ms, last_ms: time_ms });
+                self.all.push(SessionRun { key: key as u32, first_ms: time_ms, last_ms: time_ms });
             }
         }
         runs.are_separate &= runs.older_last_ms.saturating_add(self.gap_ms) < time_ms;
@@ -109,7 +109,6 @@ impl Runs {
         self.first_end_ms = self.first_end_ms.min(end_ms);
     }
 
-    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.keys.bytes() + size_of_val(&self.by_key[..]) + size_of_val(&self.all[..])
     }

@@ -1,7 +1,7 @@
 //! The open sessions of one key, and their form in keyed state.
 //!
-//! A session has encoded rows: input rows or partial aggregates. When they grow, they move to pages, which are
-//! entries of their own. A checkpoint or a spill thus writes only the newest rows of a long session.
+//! A session has encoded rows: input rows or partial aggregates. When they grow, they move to pages, which
+//! are entries of their own. A checkpoint or a spill thus writes only the newest rows of a long session.
 
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -21,9 +21,9 @@ pub const UNPAGED_BYTES_MAX: usize = 4 << 10;
 /// A page ends with the row that reaches this size.
 const PAGE_BYTES: usize = 64 << 10;
 
-/// The value of a key. That of a page has one session, with only rows.
+/// A key's value in keyed state. A page is stored as one session that has only rows.
 #[derive(Clone, Default)]
-pub struct Sessions {
+pub struct OpenSessions {
     /// In the order of their times.
     pub open: Vec<Session>,
     /// The last id of a session or a page.
@@ -62,30 +62,31 @@ impl Session {
         Self { pages: std::mem::take(&mut self.pages), rows: std::mem::take(&mut self.rows), ..*self }
     }
 
-    fn move_to_pages(&mut self, last_id: &mut u64, new_pages: &mut Vec<(u64, Sessions)>) {
+    fn move_to_pages(&mut self, last_id: &mut u64, new_pages: &mut Vec<(u64, OpenSessions)>) {
         for rows in std::mem::take(&mut self.rows).split(PAGE_BYTES) {
             *last_id += 1;
             self.pages.push((*last_id, rows.bytes().len()));
-            new_pages.push((*last_id, Sessions { open: vec![Self { rows, ..Self::default() }], last_id: 0 }));
+            new_pages
+                .push((*last_id, OpenSessions { open: vec![Self { rows, ..Self::default() }], last_id: 0 }));
         }
     }
 }
 
-impl Sessions {
+impl OpenSessions {
     /// Returns a session whose rows are at most `distance_ms` from `time_ms`, or enclose it.
     pub fn near(&mut self, time_ms: i64, distance_ms: i64) -> Option<&mut Session> {
         let at = self.open.partition_point(|session| session.last_ms.saturating_add(distance_ms) < time_ms);
         self.open.get_mut(at).filter(|session| session.first_ms.saturating_sub(distance_ms) <= time_ms)
     }
 
-    /// Adds rows that have no longer pause than `gap_ms` within `times`. That opens, extends or merges sessions.
-    /// The caller must store `new_pages`.
+    /// Adds rows that have no longer pause than `gap_ms` within `times`. That opens, extends or merges
+    /// sessions. The caller must store `new_pages`.
     pub fn add(
         &mut self,
         times: RangeInclusive<i64>,
         rows: EncodedRows,
         gap_ms: i64,
-        new_pages: &mut Vec<(u64, Sessions)>,
+        new_pages: &mut Vec<(u64, OpenSessions)>,
     ) -> &Session {
         let (first_ms, last_ms) = times.into_inner();
         let at = self.open.partition_point(|session| session.last_ms.saturating_add(gap_ms) < first_ms);
@@ -112,7 +113,7 @@ impl Sessions {
     }
 
     /// Replaces the sessions `at..end` with one.
-    fn merge(&mut self, at: usize, end: usize, new_pages: &mut Vec<(u64, Sessions)>) {
+    fn merge(&mut self, at: usize, end: usize, new_pages: &mut Vec<(u64, OpenSessions)>) {
         self.open[at..end].sort_unstable_by_key(|session| session.id);
         let mut whole = std::mem::take(&mut self.open[at]);
         for other in self.open.drain(at + 1..end) {
@@ -159,7 +160,7 @@ impl Sessions {
     }
 }
 
-impl Row for Sessions {
+impl Row for OpenSessions {
     const HAS_HEAP: bool = true;
 
     fn data_type() -> DataType {
@@ -200,7 +201,7 @@ mod tests {
     #[test]
     fn the_stored_form_does_not_change() {
         let stored = b"\x01\x02\x06\x0a\x01\x07\x01\x02\x09\x05\x01\0\0\0x";
-        let sessions = Sessions::decode(stored).unwrap();
+        let sessions = OpenSessions::decode(stored).unwrap();
         let Session { first_ms, last_ms, id, first_bytes, pages, rows } = sessions.open[0].clone();
         assert_eq!((first_ms, last_ms, id, first_bytes, pages), (3, 5, 1, 7, vec![(2, 9)]));
         assert_eq!(Vec::from_iter(rows.iter()), [b"x"]);

@@ -7,7 +7,7 @@ use datafusion::error::Result;
 
 use super::{
     encoded_rows::{EncodedRows, decode},
-    sessions::{Session, Sessions},
+    sessions::{OpenSessions, Session},
     stored_key::{StoredKey, page_key},
 };
 use crate::state::keyed::{KeyedState, TimeDomain, Timers};
@@ -22,13 +22,13 @@ pub type DetachedSessions = VecDeque<(StoredKey, Session)>;
 
 /// All sessions of a subtask. Keys must be loaded into `state` before they are used.
 pub struct SessionStore {
-    pub state: KeyedState<StoredKey, Sessions>,
+    pub state: KeyedState<StoredKey, OpenSessions>,
     pub gap_ms: i64,
     /// The columns of encoded rows.
     pub fields: Fields,
 }
 
-/// The decoded rows of some sessions.
+/// The rows that one [`SessionStore::read`] has removed from the state, decoded into columns.
 pub struct SessionRows {
     pub sessions: Vec<(StoredKey, Session)>,
     pub columns: Vec<ArrayRef>,
@@ -63,7 +63,7 @@ impl SessionStore {
         Ok(())
     }
 
-    /// Returns the end of the key's first session [near](Sessions::near) `time_ms`.
+    /// Returns the end of the key's first session [near](OpenSessions::near) `time_ms`.
     pub fn end_near(&mut self, key: &StoredKey, time_ms: i64, distance_ms: i64) -> Option<i64> {
         self.state.update(key.clone(), |_, sessions, _| {
             Some(sessions.near(time_ms, distance_ms)?.last_ms.saturating_add(self.gap_ms))
@@ -150,7 +150,7 @@ fn has_grown(session: &Session) -> bool {
     session.bytes() > GROWTH_MAX * session.first_bytes
 }
 
-fn set_timer(timers: &mut Timers, sessions: &Sessions, gap_ms: i64) {
+fn set_timer(timers: &mut Timers, sessions: &OpenSessions, gap_ms: i64) {
     timers.clear(TimeDomain::Event);
     if let Some(first) = sessions.open.first() {
         timers.register(TimeDomain::Event, first.last_ms.saturating_add(gap_ms));

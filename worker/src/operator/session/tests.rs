@@ -18,7 +18,7 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 
-use super::{SessionContent, SessionWindows, Shape};
+use super::{SessionContent, SessionOptions, SessionWindows};
 use crate::{
     operator::{
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
@@ -68,8 +68,9 @@ pub(super) fn operator(
 ) -> Any {
     let schema = Arc::new(Schema::new(fields));
     let buffer_bytes = if disk.is_some() { 0 } else { usize::MAX };
-    let shape = Shape { gap_ms: GAP_MS, time: 2, output, schema, key_groups: KEY_GROUPS, buffer_bytes };
-    Any::One(Box::new(SessionWindows::new(shape, content, disk.cloned(), memory()).unwrap()))
+    let options =
+        SessionOptions { gap_ms: GAP_MS, time: 2, output, schema, key_groups: KEY_GROUPS, buffer_bytes };
+    Any::One(Box::new(SessionWindows::new(options, content, disk.cloned(), memory()).unwrap()))
 }
 
 /// Creates an operator that emits each row with its session's start and end.
@@ -143,7 +144,7 @@ fn merged_sessions_have_the_rows_of_the_older_one_first_and_the_merging_row_last
 fn sessions_of_one_row_do_not_enter_keyed_state() {
     let rows = schema(&["k", "v"], "t");
     let output = Vec::from_iter((0..3).map(OutputColumn::Aggregate));
-    let shape = Shape {
+    let options = SessionOptions {
         gap_ms: GAP_MS,
         time: 2,
         output,
@@ -152,7 +153,7 @@ fn sessions_of_one_row_do_not_enter_keyed_state() {
         buffer_bytes: usize::MAX,
     };
     let mut sessions =
-        SessionWindows::new(shape, SessionContent::rows(rows.clone(), vec![0]), None, memory()).unwrap();
+        SessionWindows::new(options, SessionContent::rows(rows.clone(), vec![0]), None, memory()).unwrap();
     let mut out = Vec::new();
     for time in 0..100 {
         sessions

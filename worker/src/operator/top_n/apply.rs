@@ -5,7 +5,7 @@ use datafusion::error::Result;
 use thalweg_plan::stream::changelog::is_updating;
 
 use super::{
-    changes::{Change, Moves, by_rank, push_update},
+    changes::{Change, TopChanges, by_rank, push_update},
     deferred::InputChange,
     operator::TopN,
     rows::Retracts,
@@ -23,7 +23,7 @@ struct ListEdits {
     /// The id of the batch's first row.
     first: u32,
     /// `None` for a single rank, which `previous` covers.
-    moves: Option<Moves>,
+    moves: Option<TopChanges>,
     /// The top row of each touched partition before the batch.
     previous: Vec<Option<u32>>,
 }
@@ -38,7 +38,7 @@ impl TopN {
     ) -> Result<Option<(RecordBatch, Vec<Change>)>> {
         let first = self.rows.len() as u32;
         self.stage(rows)?;
-        let moves = (self.plan.fetch != 1).then(|| Moves::new(first, partitions.len()));
+        let moves = (self.plan.fetch != 1).then(|| TopChanges::new(first, partitions.len()));
         let mut edits = ListEdits { first, moves, previous: Vec::new() };
         let (kept, unknown) = match self.updating {
             true => ((0..partitions.len() as u32).collect(), self.update(partitions, weights, &mut edits)),
@@ -135,10 +135,8 @@ impl TopN {
             for (offset, partition) in rows() {
                 for _ in 0..changelog::weight(weights, offset) {
                     let row = edits.first + offset as u32;
-                    self.apply_or_defer(
-                        InputChange { partition: *partition as u32, row, is_retraction: false },
-                        edits,
-                    );
+                    let change = InputChange { partition: *partition as u32, row, is_retraction: false };
+                    self.apply_or_defer(change, edits);
                 }
             }
             for (offset, partition) in rows() {
@@ -177,7 +175,7 @@ impl TopN {
         }
     }
 
-    fn apply_change(&mut self, change: InputChange, moves: &mut Option<Moves>) -> bool {
+    fn apply_change(&mut self, change: InputChange, moves: &mut Option<TopChanges>) -> bool {
         if change.is_retraction {
             return self.remove(change.row, change.partition as usize, moves);
         }
@@ -185,7 +183,7 @@ impl TopN {
         true
     }
 
-    fn insert(&mut self, row: u32, partition: usize, moves: &mut Option<Moves>) {
+    fn insert(&mut self, row: u32, partition: usize, moves: &mut Option<TopChanges>) {
         let at = self.rows.position(&self.lists[partition], row);
         self.lists[partition].insert(at, row);
         self.rows.index(partition, row);
@@ -194,7 +192,7 @@ impl TopN {
     }
 
     /// Returns whether the partition had the retracted row.
-    fn remove(&mut self, row: u32, partition: usize, moves: &mut Option<Moves>) -> bool {
+    fn remove(&mut self, row: u32, partition: usize, moves: &mut Option<TopChanges>) -> bool {
         let found = self.rows.find_retracted(&self.retracts, partition, &self.lists[partition], row);
         let Some(positions) = found else { return false };
         for at in positions.rev() {
@@ -207,7 +205,7 @@ impl TopN {
     }
 
     /// Records the effect on the top of the row at `at`, which was just inserted or is about to be removed.
-    fn record_shift(&self, partition: usize, at: usize, weight: i64, moves: &mut Option<Moves>) {
+    fn record_shift(&self, partition: usize, at: usize, weight: i64, moves: &mut Option<TopChanges>) {
         if let Some(moves) = moves.as_mut().filter(|_| at < self.rank_end()) {
             let list = &self.lists[partition];
             moves.add(partition, list.get(at.max(self.plan.skip)), weight);

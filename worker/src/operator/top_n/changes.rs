@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::{list::List, rows::RankedRows};
+use super::{list::RankList, rows::RankedRows};
 
 /// The insertion or retraction of one output row.
 #[derive(Clone, Copy)]
@@ -15,7 +15,7 @@ pub struct Change {
 }
 
 /// How a batch changes the sets of top rows.
-pub struct Moves {
+pub struct TopChanges {
     /// The id of the batch's first row.
     first: u32,
     /// For each row of the batch, how often it is in the top.
@@ -23,7 +23,7 @@ pub struct Moves {
     stored: Vec<Change>,
 }
 
-impl Moves {
+impl TopChanges {
     /// Starts a batch of `count` rows, whose ids start at `first`.
     pub fn new(first: u32, count: usize) -> Self {
         Self { first, new: vec![0; count], stored: Vec::new() }
@@ -58,9 +58,9 @@ impl Moves {
     }
 }
 
-/// Returns the updates of the ranks `top`, given the result of [`Moves::net`]. From `[a, b]` to `[c, a]`, both
-/// ranks are updated. A partition's updates stay together, at the place of its newest row.
-pub fn by_rank(moves: &[Change], lists: &[List], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
+/// Returns the updates of the ranks `top`, given the result of [`TopChanges::net`]. From `[a, b]` to `[c,
+/// a]`, both ranks are updated. A partition's updates stay together, at the place of its newest row.
+pub fn by_rank(moves: &[Change], lists: &[RankList], rows: &RankedRows, top: &Range<usize>) -> Vec<Change> {
     let mut changes = Vec::with_capacity(2 * moves.len());
     // Links the moves of each partition, which is cheaper than sorting them.
     let mut lasts = foldhash::HashMap::with_capacity_and_hasher(moves.len(), Default::default());
@@ -84,7 +84,7 @@ pub fn by_rank(moves: &[Change], lists: &[List], rows: &RankedRows, top: &Range<
 /// Compares the top rows with the earlier ones, which result from undoing the sorted `moves`.
 fn update_ranks(
     mut moves: &[Change],
-    list: &List,
+    list: &RankList,
     rows: &RankedRows,
     top: Range<usize>,
     changes: &mut Vec<Change>,

@@ -3,7 +3,7 @@
 //! A search in a long list misses the CPU cache at nearly every step, unless the search before it took a
 //! similar path. Changes with different sort keys commute, so the lists end up the same.
 
-use super::{list::List, sort_keys::SortKeys};
+use super::{list::RankList, sort_keys::SortKeys};
 
 /// This many rows below the top stay up to date, to replace top rows that are retracted.
 const SPARE_ROWS: usize = if cfg!(test) { 3 } else { 64 };
@@ -24,29 +24,31 @@ pub struct InputChange {
 #[derive(Default)]
 pub struct DeferredChanges {
     changes: Vec<InputChange>,
-    boundaries: foldhash::HashMap<u32, Boundary>,
+    boundaries: foldhash::HashMap<u32, DeferralBoundary>,
     /// Whether the changes must be applied before the next one.
     pub are_due: bool,
 }
 
 /// A partition's list is up to date as far as the sort key of `row`, with all its ties.
-struct Boundary {
+struct DeferralBoundary {
     row: u32,
     /// The number of retractions after which that part still covers the top and the row that follows it.
     spare_rows: usize,
 }
 
 impl DeferredChanges {
-    /// Takes a change of `list` that cannot affect its first `rank_end` rows. Returns `false` if the caller must
-    /// apply the change now.
+    /// Takes a change of `list` that cannot affect its first `rank_end` rows. Returns `false` if the caller
+    /// must apply the change now.
     #[inline]
-    pub fn defer(&mut self, change: InputChange, list: &List, rank_end: usize, keys: &SortKeys) -> bool {
+    pub fn defer(&mut self, change: InputChange, list: &RankList, rank_end: usize, keys: &SortKeys) -> bool {
         let boundary = match self.boundaries.get_mut(&change.partition) {
             Some(boundary) => boundary,
             None if list.len() < LIST_ROWS_MIN => return false,
             None => {
                 let Some(row) = list.get(rank_end.saturating_add(SPARE_ROWS)) else { return false };
-                self.boundaries.entry(change.partition).or_insert(Boundary { row, spare_rows: SPARE_ROWS })
+                self.boundaries
+                    .entry(change.partition)
+                    .or_insert(DeferralBoundary { row, spare_rows: SPARE_ROWS })
             }
         };
         let is_below = keys.compare(boundary.row, change.row).is_lt();
@@ -68,7 +70,6 @@ impl DeferredChanges {
         changes
     }
 
-    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.changes.capacity() * size_of::<InputChange>()
     }

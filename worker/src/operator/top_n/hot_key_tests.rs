@@ -56,7 +56,8 @@ proptest! {
         values in prop_oneof![Just(3), 1i64..30],
         [with_rank, updating, has_long_keys, spills] in any::<[bool; 4]>(),
         batches in prop::collection::vec(
-            (prop::collection::vec((0i64..30, 0i64..50, 1i64..3), 1..40), prop::collection::vec(0usize..999, 0..50)),
+            (prop::collection::vec((0i64..30, 0i64..50, 1i64..3), 1..40),
+             prop::collection::vec(0usize..999, 0..50)),
             1..12
         )
     ) {

@@ -9,34 +9,33 @@ pub const INLINE_ROWS: usize = 4;
 const LEAF_ROWS: usize = if cfg!(test) { 6 } else { 127 };
 const CHILDREN: usize = if cfg!(test) { 4 } else { 31 };
 
-/// A sequence of row ids.
-pub enum List {
+/// A partition's row ids, best rank first. A row with weight `n` appears `n` times.
+pub enum RankList {
     Leaf(SmallVec<[u32; INLINE_ROWS]>),
-    Branch(Box<Branch>),
+    Branch(Box<BranchNode>),
 }
 
 /// At least two subtrees, none of which is empty.
-pub struct Branch {
+pub struct BranchNode {
     len: usize,
-    children: Vec<Child>,
+    children: Vec<Subtree>,
 }
 
-struct Child {
+struct Subtree {
     len: usize,
     last: u32,
     /// No id in the subtree is greater.
     newest: u32,
-    list: List,
+    list: RankList,
 }
 
-impl Default for List {
+impl Default for RankList {
     fn default() -> Self {
         Self::Leaf(SmallVec::new())
     }
 }
 
-impl List {
-    /// Returns the number of ids.
+impl RankList {
     #[inline]
     pub fn len(&self) -> usize {
         match self {
@@ -45,12 +44,10 @@ impl List {
         }
     }
 
-    /// Returns whether there are no ids.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Returns the last id.
     #[inline]
     pub fn last(&self) -> Option<u32> {
         match self {
@@ -59,7 +56,6 @@ impl List {
         }
     }
 
-    /// Returns the id at a position.
     #[inline]
     pub fn get(&self, at: usize) -> Option<u32> {
         self.leaf_from(at).first().copied()
@@ -95,7 +91,7 @@ impl List {
     #[inline]
     pub fn insert(&mut self, at: usize, row: u32) {
         if let Some(second) = self.insert_or_split(at, row) {
-            *self = Self::branch(vec![Child::new(std::mem::take(self)), Child::new(second)]);
+            *self = Self::branch(vec![Subtree::new(std::mem::take(self)), Subtree::new(second)]);
         }
     }
 
@@ -146,14 +142,14 @@ impl List {
             Self::Branch(branch) => {
                 for child in branch.children.iter_mut().filter(|child| child.newest >= first) {
                     child.list.renumber(first, new_ids);
-                    *child = Child::new(std::mem::take(&mut child.list));
+                    *child = Subtree::new(std::mem::take(&mut child.list));
                 }
             }
         }
     }
 
-    fn branch(children: Vec<Child>) -> Self {
-        Self::Branch(Box::new(Branch { len: children.iter().map(|child| child.len).sum(), children }))
+    fn branch(children: Vec<Subtree>) -> Self {
+        Self::Branch(Box::new(BranchNode { len: children.iter().map(|child| child.len).sum(), children }))
     }
 
     /// Returns the ids from position `at` to the end of their leaf.
@@ -193,8 +189,8 @@ impl List {
             child.newest = child.newest.max(row);
             return None;
         };
-        *child = Child::new(std::mem::take(&mut child.list));
-        branch.children.insert(index + 1, Child::new(second));
+        *child = Subtree::new(std::mem::take(&mut child.list));
+        branch.children.insert(index + 1, Subtree::new(second));
         (branch.children.len() > CHILDREN).then(|| {
             let second = Self::branch(branch.children.split_off(CHILDREN.div_ceil(2)));
             branch.len -= second.len();
@@ -203,7 +199,7 @@ impl List {
     }
 }
 
-impl Branch {
+impl BranchNode {
     /// Returns the child with position `at`, or else the last one, and the position within it.
     #[inline]
     fn locate(&self, mut at: usize) -> (usize, usize) {
@@ -216,11 +212,11 @@ impl Branch {
     }
 }
 
-impl Child {
-    fn new(list: List) -> Self {
+impl Subtree {
+    fn new(list: RankList) -> Self {
         let newest = match &list {
-            List::Leaf(rows) => rows.iter().copied().fold(0, u32::max),
-            List::Branch(branch) => branch.children.iter().map(|child| child.newest).fold(0, u32::max),
+            RankList::Leaf(rows) => rows.iter().copied().fold(0, u32::max),
+            RankList::Branch(branch) => branch.children.iter().map(|child| child.newest).fold(0, u32::max),
         };
         Self { len: list.len(), last: list.last().unwrap_or_default(), newest, list }
     }

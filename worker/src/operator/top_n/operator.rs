@@ -19,7 +19,7 @@ use super::{
     changes::Change,
     deferred::DeferredChanges,
     disk_state::SpilledPartitions,
-    list::{INLINE_ROWS, List},
+    list::{INLINE_ROWS, RankList},
     rows::{PART_ROWS, RankedRows, Retracts},
 };
 use crate::{
@@ -64,7 +64,7 @@ pub struct TopN {
     pub(super) converter: Option<RowConverter>,
     pub(super) partitions: KeyTable,
     /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
-    pub(super) lists: Vec<List>,
+    pub(super) lists: Vec<RankList>,
     /// Must be applied before whole lists are read or ids change.
     pub(super) deferred: DeferredChanges,
     pub(super) rows: RankedRows,
@@ -129,14 +129,15 @@ impl TopN {
         (self.retracts, self.routing_keys) = (Retracts::OldestInsertion, routing_keys);
     }
 
-    /// Ranks the newest row first, and lets a retraction find its row by the columns `identity`. Call it before
-    /// [`Self::keep_on_disk`].
+    /// Ranks the newest row first, and lets a retraction find its row by the columns `identity`. Call it
+    /// before [`Self::keep_on_disk`].
     pub fn materialize_upserts(&mut self, identity: Vec<usize>) {
         (self.retracts, self.rows.newest_first) = (Retracts::EqualColumns(identity), true);
         self.forward_unknown_retractions();
     }
 
-    /// Forwards the retractions for a partition without rows, whose state may have expired or never been restored.
+    /// Forwards the retractions for a partition without rows, whose state may have expired or never been
+    /// restored.
     pub fn forward_unknown_retractions(&mut self) {
         self.forwards_unknown = true;
     }
@@ -162,7 +163,7 @@ impl TopN {
             .filter(|partition| !is_expired(partition) && !self.lists[*partition].is_empty());
         let unexpired: Vec<usize> = unexpired.collect();
         self.partitions = KeyTable::numbering(Arc::clone(self.partitions.schema()))?;
-        let mut lists: Vec<List> = unexpired.iter().map(|_| List::default()).collect();
+        let mut lists: Vec<RankList> = unexpired.iter().map(|_| RankList::default()).collect();
         let mut changed_ms = vec![0; unexpired.len()];
         for part in unexpired.chunks(PART_ROWS) {
             // The key table is one-way, so recompute each key from the partition's first row.
@@ -175,7 +176,7 @@ impl TopN {
             }
         }
         (self.lists, self.changed_ms) = (lists, changed_ms);
-        self.live = self.lists.iter().map(List::len).sum();
+        self.live = self.lists.iter().map(RankList::len).sum();
         self.touched.reset();
         self.drop_dead_rows()?;
         self.rewrite_log()
@@ -191,7 +192,7 @@ impl TopN {
         let keys = partition_keys(&self.plan.partition_by, &rows)?;
         let known = self.partitions.count();
         let partitions = self.partitions.intern(&keys, count)?.to_vec();
-        self.lists.resize_with(self.partitions.count(), List::default);
+        self.lists.resize_with(self.partitions.count(), RankList::default);
         if let Some(expiry) = &self.expiry {
             self.changed_ms.resize(self.lists.len(), expiry.now_ms());
         }
@@ -309,7 +310,7 @@ impl TopN {
     pub(super) fn bytes(&self) -> usize {
         let are_inline = !self.updating && self.rank_end() <= INLINE_ROWS;
         let allocated = self.lists.len() * heap_bytes(size_of::<u32>()) + self.live * size_of::<u32>();
-        let lists = self.lists.capacity() * size_of::<List>()
+        let lists = self.lists.capacity() * size_of::<RankList>()
             + if are_inline { 0 } else { allocated }
             + self.deferred.bytes()
             + self.changed_ms.capacity() * size_of::<i64>();
@@ -337,7 +338,7 @@ impl Operator for TopN {
             && !self.rows.newest_first
             && plan.order_by.is_empty()
             && plan.partition_by.is_empty();
-        keeps_first && self.lists.first().map_or(0, List::len) >= self.rank_end()
+        keeps_first && self.lists.first().map_or(0, RankList::len) >= self.rank_end()
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {

@@ -11,7 +11,7 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
-use super::{list::List, sort_keys::SortKeys};
+use super::{list::RankList, sort_keys::SortKeys};
 use crate::{
     own_bytes::compacted_column,
     state::{key_group::hashes, row_store::RowStore},
@@ -91,7 +91,7 @@ impl RankedRows {
 
     /// Returns the number of rows in `list` that rank before `row`.
     #[inline]
-    pub fn position(&self, list: &List, row: u32) -> usize {
+    pub fn position(&self, list: &RankList, row: u32) -> usize {
         list.partition_point(|other| self.compare(other, row).is_lt())
     }
 
@@ -112,7 +112,7 @@ impl RankedRows {
         &mut self,
         retracts: &Retracts,
         partition: usize,
-        list: &List,
+        list: &RankList,
         row: u32,
     ) -> Option<Range<usize>> {
         let tag = |row: u32| self.tags[row as usize];
@@ -157,7 +157,8 @@ impl RankedRows {
         self.tags.truncate(self.len());
     }
 
-    /// Stores the staged rows at the offsets `kept`, whose values are `columns`. Rows with tags must all be kept.
+    /// Stores the staged rows at the offsets `kept`, whose values are `columns`. Rows with tags must all be
+    /// kept.
     pub fn store(&mut self, kept: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
         self.sort_keys.keep_from(self.len(), kept);
         self.rows.push(columns, kept.len())

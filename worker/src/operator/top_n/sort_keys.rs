@@ -1,5 +1,5 @@
-//! Sort keys in Arrow's row format, whose first 16 bytes compare as one integer. No key is a prefix of another,
-//! so padding with zeros keeps their order.
+//! Sort keys in Arrow's row format, whose first 16 bytes compare as one integer. No key is a prefix of
+//! another, so padding with zeros keeps their order.
 
 use std::cmp::Ordering;
 
@@ -31,13 +31,12 @@ impl SortKeys {
         self.push_parts(head, tail);
     }
 
-    /// Returns the first bytes of a row's key.
+    /// Returns the first 16 bytes of a row's key. Rows whose heads differ sort as their heads do.
     #[inline(always)]
     pub fn head(&self, row: u32) -> u128 {
         self.heads.get(row as usize).copied().unwrap_or_default()
     }
 
-    /// Compares the keys of two rows.
     #[inline(always)]
     pub fn compare(&self, left: u32, right: u32) -> Ordering {
         #[cfg(test)]
@@ -65,7 +64,6 @@ impl SortKeys {
         (0..).zip(&moved.heads).for_each(|(row, head)| self.push_parts(*head, moved.tail(row)));
     }
 
-    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         self.heads.capacity() * HEAD_BYTES + self.tails.capacity() + self.ends.capacity() * size_of::<usize>()
     }

@@ -1,5 +1,5 @@
-//! Divides a source's full batches into parts within the task's input limit. A barrier can enter only between two
-//! parts.
+//! Divides a source's full batches into parts within the task's input limit. A barrier can enter only between
+//! two parts.
 
 /// The number of rows to ask a reader for.
 pub struct BatchSize {
@@ -20,8 +20,8 @@ impl BatchSize {
         self.asked_rows
     }
 
-    /// Records that the task took a batch. With a backlog, a short part is not the last: it may have lost rows,
-    /// or ended one of several partitions.
+    /// Records that the task took a batch. With a backlog, a short part is not the last: it may have lost
+    /// rows, or ended one of several partitions.
     pub fn taken(&mut self, rows: usize, has_backlog: bool) {
         let has_more = rows == self.asked_rows || (has_backlog && self.is_within_batch());
         let is_part = has_more && self.part_rows + rows < self.full_rows;

@@ -1,7 +1,7 @@
 //! Lets the two inputs of a join start together.
 //!
-//! While one input has no rows, the other's rows match nothing and cost little. Their window would grow at once,
-//! and the first barrier would then wait for all their matches.
+//! While one input has no rows, the other's rows match nothing and cost little. Their window would grow at
+//! once, and the first barrier would then wait for all their matches.
 
 use std::time::Duration;
 
@@ -19,12 +19,12 @@ use crate::{exchange::event::Event, operator::traits::Side};
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Each producer's event stream, with the input side that it feeds.
-pub type Producers = Vec<(Side, BoxStream<'static, Result<Event>>)>;
+pub type ProducerStreams = Vec<(Side, BoxStream<'static, Result<Event>>)>;
 
 /// Makes each producer's first rows wait for the first rows of the other side.
-pub fn start_together(producers: Producers) -> Producers {
+pub fn start_together(producers: ProducerStreams) -> ProducerStreams {
     let has_rows = [CancellationToken::new(), CancellationToken::new()];
-    let mut delayed = Producers::new();
+    let mut delayed = ProducerStreams::new();
     for (side, events) in producers {
         let own = usize::from(matches!(side, Side::Right));
         let events =

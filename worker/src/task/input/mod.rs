@@ -17,7 +17,7 @@ use thalweg_graph::checkpoint::Barrier;
 pub use self::{
     alignment::Alignment,
     edges::EdgeInput,
-    joint_start::{Producers, start_together},
+    joint_start::{ProducerStreams, start_together},
     plan_reader::{PlanReader, PlannedSplit, check_ranges},
     progress::FileCheck,
     source::{SourceInput, Timing},

@@ -155,8 +155,8 @@ impl PlanReader {
         progress.read = read;
     }
 
-    /// Checks the rows that were skipped, of which the split has lacked `missing`. Returns `false` if it starts
-    /// over.
+    /// Checks the rows that were skipped, of which the split has lacked `missing`. Returns `false` if it
+    /// starts over.
     fn resume(&mut self, missing: u64) -> Result<bool> {
         let saved = *self.progress();
         let split = &self.splits[self.current];
@@ -273,8 +273,8 @@ fn is_same_split(planned: &str, saved: &str) -> bool {
         || planned.strip_prefix("file://").is_some_and(|path| saved.strip_prefix("file:") == Some(path))
 }
 
-/// Returns whether both splits begin the same file. If its size differs, it was corrected: [`check_ranges`] has
-/// ruled out that it was divided in another way.
+/// Returns whether both splits begin the same file. If its size differs, it was corrected: [`check_ranges`]
+/// has ruled out that it was divided in another way.
 fn is_corrected(planned: &str, saved: &str) -> bool {
     match (file_range(planned), file_range(saved)) {
         (Some((planned, new)), Some((saved, old))) => {

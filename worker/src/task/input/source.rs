@@ -29,8 +29,8 @@ use crate::{
 /// A subtask that has no split after this long is marked idle. That happens if there are fewer splits than
 /// subtasks.
 const NO_SPLIT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the backlog and the count of skipped input are updated while the reader has no events, as after a
-/// damaged file.
+/// How often the backlog and the count of skipped input are updated while the reader has no events, as after
+/// a damaged file.
 const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 /// A reader that pauses this long after a part of a batch had no more rows.
 const NEXT_PART_TIMEOUT: Duration = Duration::from_millis(2);
@@ -311,7 +311,8 @@ impl SourceInput {
                 self.queued.push_back(InputElement::Rows(Side::Left, batch));
             }
             SourceEvent::Idle { split } if self.table_watermark.is_some() => self.poll_finished(split),
-            // A program may assign watermarks further on, which a subtask without any file must not hold back.
+            // A program may assign watermarks further on, which a subtask without any file must not hold
+            // back.
             SourceEvent::Idle { .. }
                 if self.reader.poll_started().is_some() && self.counters.records_in.get() == 0 =>
             {

@@ -1,8 +1,9 @@
-//! Computes the rows that a streaming task takes in the time of one batch. They size a source's batches and the
-//! credits of other tasks.
+//! Computes the rows that a streaming task takes in the time of one batch. They size a source's batches and
+//! the credits of other tasks.
 //!
-//! The limit is the lower of what the task itself can process, and what fills a batch of one of its consumers.
-//! Waits for input and for credit do not count: small limits lengthen them, and so would keep shrinking.
+//! The limit is the lower of what the task itself can process, and what fills a batch of one of its
+//! consumers. Waits for input and for credit do not count: small limits lengthen them, and so would keep
+//! shrinking.
 
 #[cfg(test)]
 mod simulation;
@@ -13,7 +14,8 @@ use thalweg_connector_core::throughput::{BATCH_TIME, BatchSizer};
 
 /// The ratio of output to input is averaged over this many times the limit.
 const RECENT_LIMITS: f64 = 4.0;
-/// One channel may get this many times its batch. Without that, each edge's random skew would lower the limit.
+/// One channel may get this many times its batch. Without that, each edge's random skew would lower the
+/// limit.
 const SKEW_MAX: f64 = 2.0;
 
 /// One task's speed, and the ratio of each of its output channels to its input.

@@ -1,5 +1,5 @@
-//! Runs the real limits and credits in a discrete-event model of a job: a chain of vertices with hash edges, whose
-//! tasks share two threads. Times are in seconds.
+//! Runs the real limits and credits in a discrete-event model of a job: a chain of vertices with hash edges,
+//! whose tasks share two threads. Times are in seconds.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -10,7 +10,7 @@ const RUN_TIME: f64 = 120.0;
 const BUFFER_TIMEOUT: f64 = 0.1;
 
 #[derive(Clone, Copy)]
-struct Vertex {
+struct VertexCost {
     batch_cpu: f64,
     row_cpu: f64,
     /// The wait for a server, which comes whenever `flush_rows` are buffered.
@@ -21,13 +21,13 @@ struct Vertex {
     ratio: u64,
 }
 
-const QUICK: Vertex =
-    Vertex { batch_cpu: 5e-5, row_cpu: 2e-6, flush_wait: 0.0, row_wait: 0.0, flush_rows: 1, ratio: 1 };
-const UNOPTIMISED: Vertex = Vertex { batch_cpu: 2e-3, row_cpu: 1e-5, ..QUICK };
-const SLOW_SINK: Vertex = Vertex { row_wait: 0.01, ..QUICK };
+const QUICK: VertexCost =
+    VertexCost { batch_cpu: 5e-5, row_cpu: 2e-6, flush_wait: 0.0, row_wait: 0.0, flush_rows: 1, ratio: 1 };
+const UNOPTIMISED: VertexCost = VertexCost { batch_cpu: 2e-3, row_cpu: 1e-5, ..QUICK };
+const SLOW_SINK: VertexCost = VertexCost { row_wait: 0.01, ..QUICK };
 
 #[derive(Default)]
-struct Channel {
+struct ModelChannel {
     buffered_rows: u64,
     sent_rows: u64,
     /// `None` is a barrier.
@@ -36,7 +36,7 @@ struct Channel {
     credit: RowCredit,
 }
 
-impl Channel {
+impl ModelChannel {
     fn flush(&mut self) {
         let rows = std::mem::take(&mut self.buffered_rows);
         self.sent_rows += rows;
@@ -45,7 +45,7 @@ impl Channel {
 }
 
 #[derive(Default)]
-struct Task {
+struct ModelTask {
     inputs: VecDeque<usize>,
     outputs: Vec<usize>,
     taken_rows: u64,
@@ -58,31 +58,31 @@ struct Task {
 }
 
 #[derive(Default)]
-struct Job {
-    vertices: Vec<Vertex>,
+struct ModelJob {
+    vertices: Vec<VertexCost>,
     parallelism: usize,
     /// Other processes make CPU work take this many times longer, in random pauses.
     slowdown: f64,
     random: u64,
-    tasks: Vec<Task>,
+    tasks: Vec<ModelTask>,
     limits: Vec<InputLimit>,
-    channels: Vec<Channel>,
+    channels: Vec<ModelChannel>,
     threads_free_at: [f64; 2],
     now: f64,
     barriers: usize,
 }
 
-impl Job {
-    fn new(vertices: &[Vertex], parallelism: usize, slowdown: f64, seed: u64) -> Self {
+impl ModelJob {
+    fn new(vertices: &[VertexCost], parallelism: usize, slowdown: f64, seed: u64) -> Self {
         let mut job =
             Self { vertices: vertices.to_vec(), parallelism, slowdown, random: seed, ..Self::default() };
         for index in 0..vertices.len() * parallelism {
-            let mut task = Task::default();
+            let mut task = ModelTask::default();
             let first = index - index % parallelism;
             for producer in &mut job.tasks[first.saturating_sub(parallelism)..first] {
                 producer.outputs.push(job.channels.len());
                 task.inputs.push_back(job.channels.len());
-                job.channels.push(Channel { credit: RowCredit::first(1), ..Channel::default() });
+                job.channels.push(ModelChannel { credit: RowCredit::first(1), ..ModelChannel::default() });
             }
             job.limits.push(InputLimit::new(1, task.inputs.len().max(1)));
             job.tasks.push(task);
@@ -209,7 +209,7 @@ impl Job {
     }
 }
 
-fn chain(vertex: Vertex, count: usize, sink: Vertex) -> Vec<Vertex> {
+fn chain(vertex: VertexCost, count: usize, sink: VertexCost) -> Vec<VertexCost> {
     [vec![vertex; count], vec![sink]].concat()
 }
 
@@ -220,11 +220,11 @@ fn checkpoints_pass_a_slow_sink_within_five_seconds_and_keep_it_busy() {
         (chain(QUICK, 6, SLOW_SINK), 2, 1.0),
         (chain(QUICK, 2, SLOW_SINK), 8, 1.0),
         (chain(UNOPTIMISED, 2, SLOW_SINK), 2, 4.0),
-        (chain(QUICK, 2, Vertex { flush_rows: 64, flush_wait: 0.005, ..SLOW_SINK }), 2, 1.0),
-        (vec![QUICK, Vertex { ratio: 20, ..QUICK }, SLOW_SINK], 2, 1.0),
+        (chain(QUICK, 2, VertexCost { flush_rows: 64, flush_wait: 0.005, ..SLOW_SINK }), 2, 1.0),
+        (vec![QUICK, VertexCost { ratio: 20, ..QUICK }, SLOW_SINK], 2, 1.0),
     ];
     for (seed, (vertices, parallelism, slowdown)) in (0..).zip(jobs) {
-        let (rate, checkpoint) = Job::new(&vertices, parallelism, slowdown, seed).run();
+        let (rate, checkpoint) = ModelJob::new(&vertices, parallelism, slowdown, seed).run();
         assert!(
             checkpoint < 5.0 && rate > 85.0 * parallelism as f64,
             "job {seed}: {checkpoint} s, {rate} rows/s"
@@ -234,7 +234,7 @@ fn checkpoints_pass_a_slow_sink_within_five_seconds_and_keep_it_busy() {
 
 #[test]
 fn throughput_does_not_collapse_on_a_busy_machine_or_with_round_trips() {
-    let distant = |flush_wait| Vertex { flush_wait, ..QUICK };
+    let distant = |flush_wait| VertexCost { flush_wait, ..QUICK };
     // The last number is the rate that the CPUs or servers allow with full batches.
     let jobs = [
         (chain(UNOPTIMISED, 19, UNOPTIMISED), 2, 10.0, 1_000.0),
@@ -242,10 +242,10 @@ fn throughput_does_not_collapse_on_a_busy_machine_or_with_round_trips() {
         (chain(UNOPTIMISED, 4, UNOPTIMISED), 2, 30.0, 1_333.0),
         (chain(UNOPTIMISED, 9, distant(0.2)), 2, 10.0, 2_200.0),
         (chain(QUICK, 2, distant(1.0)), 2, 1.0, 16_384.0),
-        (vec![distant(0.5), Vertex { row_wait: 0.001, ..QUICK }], 2, 1.0, 2_000.0),
+        (vec![distant(0.5), VertexCost { row_wait: 0.001, ..QUICK }], 2, 1.0, 2_000.0),
     ];
     for (seed, (vertices, parallelism, slowdown, best)) in (0..).zip(jobs) {
-        let mut job = Job::new(&vertices, parallelism, slowdown, seed);
+        let mut job = ModelJob::new(&vertices, parallelism, slowdown, seed);
         let (first, _) = job.run();
         let (later, _) = job.run();
         assert!(first > 0.1 * best && later > 0.5 * best, "job {seed}: {first}, then {later} rows/s");
@@ -254,7 +254,7 @@ fn throughput_does_not_collapse_on_a_busy_machine_or_with_round_trips() {
 
 #[test]
 fn limits_follow_a_sink_that_turns_slow_and_fast_again() {
-    let mut job = Job::new(&chain(QUICK, 2, Vertex { row_wait: 1e-4, ..QUICK }), 2, 1.0, 1);
+    let mut job = ModelJob::new(&chain(QUICK, 2, VertexCost { row_wait: 1e-4, ..QUICK }), 2, 1.0, 1);
     job.run();
     let fast = std::mem::replace(&mut job.vertices[2], SLOW_SINK);
     job.run();
