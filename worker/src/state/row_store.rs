@@ -10,6 +10,8 @@ use arrow::{
 };
 use datafusion::error::{DataFusionError, Result};
 
+use crate::own_bytes::compacted_column;
+
 /// Merging small blocks never creates a block with more rows than this.
 const BLOCK_ROWS: usize = 64 << 10;
 /// Smaller blocks are merged as they come. Larger ones wait until they fill half a block, and are copied once.
@@ -167,7 +169,9 @@ impl RowStore {
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
         let mut kept = Self::new(Arc::clone(&self.schema));
         for part in numbers.chunks(BLOCK_ROWS) {
-            kept.push(self.take(part)?, part.len())?;
+            // Without a copy, one live row would hold the strings of all rows that were in its block.
+            let columns: Result<_, _> = self.take(part)?.iter().map(compacted_column).collect();
+            kept.push(columns?, part.len())?;
         }
         *self = kept;
         Ok(())
@@ -207,6 +211,20 @@ mod tests {
             store.push(vec![Arc::clone(&strings)], 1).unwrap();
         }
         assert_eq!(store.bytes() / STRING_BYTES, 1);
+    }
+
+    #[test]
+    fn the_strings_of_dropped_rows_are_freed() {
+        let live = "too long to be inlined";
+        let mut store =
+            RowStore::new(Arc::new(Schema::new(vec![Field::new("s", DataType::Utf8View, false)])));
+        for _ in 0..10 {
+            let strings = StringViewArray::from_iter_values([live.to_owned(), "x".repeat(1 << 20)]);
+            store.push(vec![Arc::new(strings)], 2).unwrap();
+            store.keep(&[0]).unwrap();
+        }
+        assert!(store.bytes() < 1 << 20, "{} bytes", store.bytes());
+        assert_eq!(store.take(&[0]).unwrap()[0].as_string_view().value(0), live);
     }
 
     proptest! {

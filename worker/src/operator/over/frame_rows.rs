@@ -215,11 +215,7 @@ impl FrameRows {
     }
 
     fn keep(&mut self, rows: &[u32]) -> Result<()> {
-        let mut store = RowStore::new(Arc::clone(self.store.schema()));
-        for part in rows.chunks(PART_ROWS) {
-            store.push(self.copy(part)?.columns().to_vec(), part.len())?;
-        }
-        self.store = store;
+        self.store.keep(rows)?;
         let mut new_ids = vec![NO_ROW; self.count()];
         (0..).zip(rows).for_each(|(id, row)| new_ids[*row as usize] = id);
         self.links = rows.iter().map(|row| self.links[*row as usize]).collect();
