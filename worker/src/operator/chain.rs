@@ -29,7 +29,7 @@ pub struct Chain {
     /// For each of `operators`, the input that waits until its pending output has been taken.
     queues: Vec<VecDeque<Element>>,
     /// A call to all operators that waits likewise, and the first operator that has not had it.
-    pending_call: Option<(Call, usize)>,
+    pending_call: Option<(OperatorCall, usize)>,
     pub(super) schema: SchemaRef,
     /// Collects the late rows of all operators, if the job has a late-rows table.
     pub(super) late: Option<LateOutput>,
@@ -37,7 +37,7 @@ pub struct Chain {
 
 /// What every operator is told, in chain order.
 #[derive(Clone, Copy)]
-enum Call {
+enum OperatorCall {
     Split(SplitChange),
     BeforeBarrier,
     Wake { now_ms: i64 },
@@ -57,7 +57,6 @@ impl Chain {
         }
     }
 
-    /// Appends an operator.
     pub(super) fn push(&mut self, uid: String, operator: Box<dyn Operator>) {
         self.uids.push(uid);
         self.operators.push(operator);
@@ -118,12 +117,12 @@ impl Chain {
 
     /// Notifies every operator that a source split has changed its status.
     pub fn split(&mut self, split: SplitChange, out: &mut Vec<Element>) -> Result<()> {
-        self.call_each(Call::Split(split), 0, out)
+        self.call_each(OperatorCall::Split(split), 0, out)
     }
 
     /// Flushes buffered rows that are not part of checkpointed state into `out`.
     pub fn before_barrier(&mut self, out: &mut Vec<Element>) -> Result<()> {
-        self.call_each(Call::BeforeBarrier, 0, out)
+        self.call_each(OperatorCall::BeforeBarrier, 0, out)
     }
 
     /// Makes every operator spill the state that exceeds its current budget.
@@ -189,7 +188,7 @@ impl Chain {
 
     /// Fires the processing-time timers that are due at `now_ms`.
     pub fn wake(&mut self, now_ms: i64, out: &mut Vec<Element>) -> Result<()> {
-        self.call_each(Call::Wake { now_ms }, 0, out)
+        self.call_each(OperatorCall::Wake { now_ms }, 0, out)
     }
 
     /// Returns the uid and a state snapshot of each operator, in chain order.
@@ -263,7 +262,7 @@ impl Chain {
     }
 
     /// Calls the operators from `first` on. Each has processed its predecessor's output before its own call.
-    fn call_each(&mut self, call: Call, first: usize, out: &mut Vec<Element>) -> Result<()> {
+    fn call_each(&mut self, call: OperatorCall, first: usize, out: &mut Vec<Element>) -> Result<()> {
         for at in first..self.operators.len() {
             if self.last_pending().is_some() {
                 self.pending_call = Some((call, at));
@@ -271,12 +270,14 @@ impl Chain {
             }
             let (operator, mut next) = self.operator(at, out);
             match call {
-                Call::Split(split) => operator.handle_split(split, &mut next)?,
-                Call::BeforeBarrier => operator.before_barrier(&mut next)?,
-                Call::Wake { now_ms } if operator.wake_at_ms().is_some_and(|at_ms| at_ms <= now_ms) => {
+                OperatorCall::Split(split) => operator.handle_split(split, &mut next)?,
+                OperatorCall::BeforeBarrier => operator.before_barrier(&mut next)?,
+                OperatorCall::Wake { now_ms }
+                    if operator.wake_at_ms().is_some_and(|at_ms| at_ms <= now_ms) =>
+                {
                     operator.handle_timer(now_ms, &mut next)?;
                 }
-                Call::Wake { .. } => {}
+                OperatorCall::Wake { .. } => {}
             }
         }
         Ok(())
@@ -304,12 +305,12 @@ mod tests {
     use crate::operator::testing::{batch, rows_of, schema};
 
     /// Emits each batch ten times, one at a time. Before a barrier, it emits two batches at once.
-    struct Repeat {
+    struct RepeatingOperator {
         id: i64,
         pending: Vec<RecordBatch>,
     }
 
-    impl Operator for Repeat {
+    impl Operator for RepeatingOperator {
         fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
             self.pending = vec![batch; 10];
             Ok(())
@@ -329,9 +330,9 @@ mod tests {
     }
 
     /// Is full with one batch, which it emits when it is polled.
-    struct Lookup(Option<RecordBatch>);
+    struct OneBatchLookup(Option<RecordBatch>);
 
-    impl Operator for Lookup {
+    impl Operator for OneBatchLookup {
         fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
             assert!(self.0.replace(batch).is_none());
             Ok(())
@@ -351,9 +352,9 @@ mod tests {
         let schema = schema(&["id"], "t");
         let rows = batch(&schema, &[[1, 1]]);
         let mut chain = Chain::new(schema, None);
-        chain.push(String::new(), Box::new(Lookup(Some(rows.clone()))));
-        chain.push(String::new(), Box::new(Repeat { id: 0, pending: vec![rows; 3] }));
-        chain.push(String::new(), Box::new(Lookup(None)));
+        chain.push(String::new(), Box::new(OneBatchLookup(Some(rows.clone()))));
+        chain.push(String::new(), Box::new(RepeatingOperator { id: 0, pending: vec![rows; 3] }));
+        chain.push(String::new(), Box::new(OneBatchLookup(None)));
         let mut out = Vec::new();
         while chain.emit_more(&mut out).unwrap() {
             if chain.is_blocked() {
@@ -367,7 +368,9 @@ mod tests {
     #[test]
     fn operators_that_multiply_rows_emit_in_order_and_in_bounded_parts() {
         let mut chain = Chain::new(schema(&["id"], "t"), None);
-        (0..3).for_each(|id| chain.push(String::new(), Box::new(Repeat { id, pending: Vec::new() })));
+        (0..3).for_each(|id| {
+            chain.push(String::new(), Box::new(RepeatingOperator { id, pending: Vec::new() }))
+        });
         let mut out = Vec::new();
         let mut rows = Vec::new();
         chain.before_barrier(&mut out).unwrap();

@@ -30,7 +30,7 @@ use thalweg_plan::tree::Tree as _;
 use crate::{own_bytes::compacted, with_schema::with_schema};
 
 /// The output of a plan, which is computed as it is read.
-pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
+pub type PlanOutput = Box<dyn Iterator<Item = Result<RecordBatch>> + Send>;
 
 /// A reusable plan whose `EmptyExec` leaves are placeholders for input rows.
 pub struct SubPlan {
@@ -78,7 +78,7 @@ impl SubPlan {
     }
 
     /// Like [`Self::run`], for output that need not fit into memory.
-    pub fn start(&self, plan: &Arc<dyn ExecutionPlan>, rows: Vec<Vec<RecordBatch>>) -> Result<Batches> {
+    pub fn start(&self, plan: &Arc<dyn ExecutionPlan>, rows: Vec<Vec<RecordBatch>>) -> Result<PlanOutput> {
         let mut rows = rows.into_iter();
         let ready = Arc::clone(plan).transform_up(|node| {
             if !node.is::<EmptyExec>() {

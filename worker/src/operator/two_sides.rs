@@ -13,7 +13,7 @@ use datafusion::{
 };
 
 use super::{
-    sub_plan::{Batches, SubPlan},
+    sub_plan::{PlanOutput, SubPlan},
     traits::Side,
 };
 use crate::state::{
@@ -106,7 +106,7 @@ impl BatchJoin {
     }
 
     /// Joins the two inputs, building the hash table from the smaller one if possible.
-    pub fn join(&self, left: Vec<RecordBatch>, right: Vec<RecordBatch>) -> Result<Batches> {
+    pub fn join(&self, left: Vec<RecordBatch>, right: Vec<RecordBatch>) -> Result<PlanOutput> {
         let count = |side: &[RecordBatch]| side.iter().map(RecordBatch::num_rows).sum::<usize>();
         match &self.swapped {
             Some(swapped) if count(&right) < count(&left) => self.plan.start(swapped, vec![right, left]),

@@ -51,7 +51,8 @@ pub fn encode(chunk: &StateChunk, compression: Option<CompressionType>) -> Resul
     columns.push(Arc::new(UInt16Array::from(chunk.key_groups.clone())) as ArrayRef);
     let rows = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns)?;
     let options = IpcWriteOptions::default().try_with_compression(compression)?;
-    // Without room for the metadata, the validity bitmaps and the padding, the last write would move the whole block.
+    // Without room for the metadata, the validity bitmaps and the padding, the last write would move the
+    // whole block.
     let bytes = batch_bytes(&rows);
     let mut block = Vec::with_capacity(bytes + bytes / 8 + 1024 * rows.num_columns());
     block.resize(CHECKSUM_BYTES, 0);

@@ -55,7 +55,8 @@ impl KeyTable {
         Self::of(schema, false)
     }
 
-    /// Creates a table whose keys are a group and a value. Values that are close, as recent ids are, share cache lines.
+    /// Creates a table whose keys are a group and a value. Values that are close, as recent ids are, share
+    /// cache lines.
     pub fn of_group_values(schema: SchemaRef) -> Result<Self> {
         let mut table = Self::new(schema)?;
         if let Kind::Packed(keys) = &mut table.kind {

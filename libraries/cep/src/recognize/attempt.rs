@@ -7,7 +7,7 @@ use thalweg_library::{Error, Result};
 
 use super::{
     block_condition::BlockCondition,
-    blocks::{Block, BlockIndex, ColumnUse},
+    blocks::{BlockIndex, BlockStatistics, ColumnUse},
     definition::Variables,
     expression::Expression,
     registers::{Layout, Position},
@@ -156,8 +156,8 @@ impl Attempt {
         Ok(())
     }
 
-    /// Passes the blocks up to `deadline` in which the only partial match just repeats its variable. Returns the
-    /// row before which another call is of no use.
+    /// Passes the blocks up to `deadline` in which the only partial match just repeats its variable. Returns
+    /// the row before which another call is of no use.
     pub fn skip_blocks(
         &mut self,
         search: &Search,
@@ -185,7 +185,7 @@ impl Attempt {
         search: &Search,
         rows: Rows<'_>,
         index: &BlockIndex,
-        block: &Block,
+        block: &BlockStatistics,
     ) -> Option<()> {
         let Search { automaton, layout, conditions, .. } = search;
         let from = self.current.list[0].0;

@@ -1,11 +1,12 @@
 //! Decides a condition for all rows of a block at once, by interval arithmetic on its statistics.
 //!
-//! A result of `None` means that the rows must be tested one by one. That includes all that could give an error.
+//! A result of `None` means that the rows must be tested one by one. That includes all that could give an
+//! error.
 
 use std::cmp::Ordering;
 
 use super::{
-    blocks::{Block, BlockIndex, ColumnUse},
+    blocks::{BlockIndex, BlockStatistics, ColumnUse},
     definition::{Aggregate, Navigation, Reference, Variables},
     encoding::width_of,
     expression::{Arithmetic, Expression},
@@ -23,7 +24,7 @@ const TRUE: i8 = 1;
 pub struct BlockCondition<'a> {
     pub layout: &'a Layout,
     pub index: &'a BlockIndex,
-    pub block: &'a Block,
+    pub block: &'a BlockStatistics,
     /// The partial match before the block.
     pub before: Position<'a>,
     pub repeated: Variable,
@@ -247,17 +248,20 @@ mod tests {
         fn a_result_for_a_block_is_that_of_each_row(picks: [u8; 4], draws: [u8; 32], is_float: bool) {
             let floats = [-0.0, 0.0, 1.5, -3.0, f64::MAX, f64::INFINITY, f64::NAN];
             let integers = [0_i8, 1, 2, -3, 5, 100, -128];
+            let picks = picks.map(|pick| pick as usize % 8);
             let values: ArrayRef = match is_float {
-                true => Arc::new(Float64Array::from_iter(picks.map(|pick| floats.get(pick as usize % 8).copied()))),
-                false => Arc::new(Int8Array::from_iter(picks.map(|pick| integers.get(pick as usize % 8).copied()))),
+                true => Arc::new(Float64Array::from_iter(picks.map(|pick| floats.get(pick).copied()))),
+                false => Arc::new(Int8Array::from_iter(picks.map(|pick| integers.get(pick).copied()))),
             };
             let types = [values.data_type().clone()];
             let input = Input::new(vec![InputColumn { values, errors: [].into() }]).unwrap();
             let mut bytes = Vec::new();
             (0..4).for_each(|row| input.append(row, 0, &mut bytes).unwrap());
             let rows = Rows { bytes: &bytes, kinds: &[Kind::of(&types[0])] };
-            let sum = |set| Reference::Aggregate { function: Aggregate::Sum, column: 0, variables: Variables(set), is_final: false };
-            let references = [Reference::Current { column: 0, shift: 0 }, sum(1), sum(2)];
+            let function = Aggregate::Sum;
+            let sum = |variables| Reference::Aggregate { function, column: 0, variables, is_final: false };
+            let references =
+                [Reference::Current { column: 0, shift: 0 }, sum(Variables(1)), sum(Variables(2))];
             let layout = &Layout::new(&references, &types, &DataType::Int64, &[]).unwrap();
             let mut registers = vec![0; layout.registers];
             layout.take(&mut registers, 0, rows, 0);
@@ -268,7 +272,8 @@ mod tests {
             let mut draws = draws.into_iter();
             let condition = condition(&mut || draws.next().map_or(4, usize::from));
             let before = Position { rows, current: block.first, registers: &registers, match_number: 0 };
-            let result = BlockCondition { layout, index: &index, block, before, repeated: 1, tested: 1 }.holds(&condition);
+            let test = BlockCondition { layout, index: &index, block, before, repeated: 1, tested: 1 };
+            let result = test.holds(&condition);
             for current in [block.first, block.last] {
                 layout.take(&mut registers, 1, rows, current);
                 let position = Position { rows, current, registers: &registers, match_number: 0 };

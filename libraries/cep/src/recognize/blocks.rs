@@ -1,5 +1,5 @@
-//! Statistics of blocks of a partition's rows, at several sizes. With them, an attempt passes a long repetition in
-//! a logarithmic number of steps. Checkpoints do not store them.
+//! Statistics of blocks of a partition's rows, at several sizes. With them, an attempt passes a long
+//! repetition in a logarithmic number of steps. Checkpoints do not store them.
 
 use std::{cmp::Ordering, collections::BTreeSet, hash::BuildHasher as _, iter::successors};
 
@@ -10,7 +10,8 @@ use super::{
     value::{Kind, Value},
 };
 
-/// The rows of the smallest blocks, and how many blocks make up a larger one. The tests have short partitions.
+/// The rows of the smallest blocks, and how many blocks make up a larger one. The tests have short
+/// partitions.
 const LEAF_ROWS: usize = if cfg!(test) { 2 } else { 16 };
 const FAN_OUT: usize = if cfg!(test) { 2 } else { 4 };
 
@@ -23,7 +24,7 @@ pub enum ColumnUse {
     Equality,
 }
 
-pub struct Block {
+pub struct BlockStatistics {
     pub first: RowOffset,
     pub last: RowOffset,
     pub rows: usize,
@@ -43,7 +44,7 @@ pub struct ColumnStatistics {
 #[derive(Default)]
 pub struct BlockIndex {
     /// For each of the smallest blocks, all blocks that start with it, by size.
-    blocks: Vec<Vec<Block>>,
+    blocks: Vec<Vec<BlockStatistics>>,
     /// The hash of a column and a value, and a row that has it.
     values: BTreeSet<(u32, u32)>,
 }
@@ -69,13 +70,18 @@ impl BlockIndex {
                     (ColumnUse::Unread, _) | (_, Kind::Other) => None,
                     _ => ColumnStatistics::of(rows, column, first, last),
                 });
-                blocks.push(Block { first, last, rows: leaves * LEAF_ROWS, columns: columns.collect() });
+                blocks.push(BlockStatistics {
+                    first,
+                    last,
+                    rows: leaves * LEAF_ROWS,
+                    columns: columns.collect(),
+                });
             }
         }
     }
 
     /// Returns the blocks that start at a row, by size, and the next row at which any start.
-    pub fn starting_at(&self, row: RowOffset) -> (&[Block], RowOffset) {
+    pub fn starting_at(&self, row: RowOffset) -> (&[BlockStatistics], RowOffset) {
         let (upto, after) =
             self.blocks.split_at(self.blocks.partition_point(|blocks| blocks[0].first <= row));
         let own = upto.last().filter(|blocks| blocks[0].first == row);
@@ -83,14 +89,15 @@ impl BlockIndex {
     }
 
     /// Returns whether a block may have a value in a column of [`ColumnUse::Equality`].
-    pub fn may_contain(&self, block: &Block, column: usize, value: Value<'_>) -> bool {
+    pub fn may_contain(&self, block: &BlockStatistics, column: usize, value: Value<'_>) -> bool {
         let entries = |hash| self.values.range((hash, block.first as u32)..=(hash, block.last as u32));
         hash(column, value).is_none_or(|hash| entries(hash).next().is_some())
     }
 
     pub fn heap_bytes(&self) -> usize {
         let columns = self.blocks.first().map_or(0, |blocks| size_of_val(&blocks[0].columns[..]));
-        2 * (self.blocks.len() * (size_of::<Block>() + columns) + self.values.len() * size_of::<(u32, u32)>())
+        2 * (self.blocks.len() * (size_of::<BlockStatistics>() + columns)
+            + self.values.len() * size_of::<(u32, u32)>())
     }
 }
 

@@ -13,13 +13,13 @@ use super::{
 };
 
 /// Conditions that hold whenever the query's conditions hold for some partial match.
-pub struct Bounds {
+pub struct ConditionBounds {
     /// For each variable. `None` is true.
     pub conditions: Vec<Option<Expression>>,
     pub layout: Layout,
 }
 
-impl Bounds {
+impl ConditionBounds {
     /// Returns `None` if a compared column has no minimum or maximum.
     pub fn new(
         definition: &Definition,
@@ -27,20 +27,20 @@ impl Bounds {
         columns: &[DataType],
         time: &DataType,
     ) -> Option<Self> {
-        let mut rewriter = Rewriter { operands: &definition.operands, references: Vec::new() };
+        let mut rewriter = ConditionRewriter { operands: &definition.operands, references: Vec::new() };
         let conditions = conditions.iter().map(|it| it.as_ref().map(|it| rewriter.weaken(it))).collect();
         let layout = Layout::new(&rewriter.references, columns, time, &definition.variables).ok()?;
         Some(Self { conditions, layout })
     }
 }
 
-struct Rewriter<'a> {
+struct ConditionRewriter<'a> {
     operands: &'a [Reference],
     /// The operands of the new conditions.
     references: Vec<Reference>,
 }
 
-impl Rewriter<'_> {
+impl ConditionRewriter<'_> {
     fn weaken(&mut self, condition: &Expression) -> Expression {
         let weaker = match condition {
             Expression::And(sides) => Some(Expression::And(self.weaken_both(sides))),

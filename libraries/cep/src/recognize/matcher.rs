@@ -6,13 +6,13 @@ use thalweg_library::{Error, Result};
 use super::{
     attempt::{Attempt, Search, loop_bits},
     block_condition::column_uses,
-    bounds::Bounds,
+    bounds::ConditionBounds,
     definition::{Definition, Reference, RowsPerMatch, Skip, Variables},
     expression::Expression,
     flink,
     output::{Guard, MatchedRows, Output},
-    partition::{Partition, Progress},
-    prefilter::{Prefilter, Step},
+    partition::{Partition, SearchProgress},
+    prefilter::{Prefilter, PrefilterOutcome},
     registers::Layout,
     rows::{Input, RowOffset, Rows},
     value::Kind,
@@ -52,7 +52,7 @@ pub struct Query<'a> {
 /// A call may return a deadline: [`Self::advance`] must be called once no row up to that time can come.
 pub struct Matcher {
     search: Search,
-    bounds: Option<Bounds>,
+    bounds: Option<ConditionBounds>,
     output: Output,
     skip: Skip,
     kinds: Vec<Kind>,
@@ -63,7 +63,7 @@ pub struct Matcher {
     counts_matches: bool,
     has_start: bool,
     /// For the partitions that keep no progress.
-    spare: Option<Box<Progress>>,
+    spare: Option<Box<SearchProgress>>,
     matched: Vec<(RowOffset, StateId)>,
 }
 
@@ -91,7 +91,7 @@ impl Matcher {
         let (automaton, possessive) = (Automaton::new(&pattern)?, Variables(possessive));
         let takes_shortest = definition.follows_flink;
         Ok(Self {
-            bounds: Bounds::new(definition, &conditions, columns, time),
+            bounds: ConditionBounds::new(definition, &conditions, columns, time),
             search: Search {
                 loop_bits: loop_bits(&automaton),
                 column_uses: column_uses(&layout, &conditions, columns.len()),
@@ -212,7 +212,7 @@ impl Matcher {
                 self.start_prefilter(&mut progress, partition);
             }
         }
-        let Progress { attempt, prefilter, .. } = &mut *progress;
+        let SearchProgress { attempt, prefilter, .. } = &mut *progress;
         if prefilter.is_some() || attempt.is_running && attempt.rows > REPEATED_ROWS_MAX {
             partition.progress = Some(progress);
         } else {
@@ -225,7 +225,7 @@ impl Matcher {
     }
 
     /// Starts a prefilter after a long attempt has failed, unless it has been of no use lately.
-    fn start_prefilter(&self, progress: &mut Progress, partition: &Partition) {
+    fn start_prefilter(&self, progress: &mut SearchProgress, partition: &Partition) {
         let rows = Rows { bytes: &partition.rows, kinds: &self.kinds };
         let start = partition.start as usize;
         progress.backoff = progress.backoff.saturating_sub(1);
@@ -239,13 +239,13 @@ impl Matcher {
 
     /// Moves the start past the rows that the prefilter rules out. Returns whether the prefilter waits for more
     /// rows. Otherwise attempts must go on from the start.
-    fn skip_starts(&self, progress: &mut Progress, partition: &mut Partition, future: Future) -> bool {
-        let Progress { attempt, prefilter: Some(prefilter), backoff, stop_time } = progress else {
+    fn skip_starts(&self, progress: &mut SearchProgress, partition: &mut Partition, future: Future) -> bool {
+        let SearchProgress { attempt, prefilter: Some(prefilter), backoff, stop_time } = progress else {
             return false;
         };
         let rows = Rows { bytes: &partition.rows, kinds: &self.kinds };
         let has_ended = matches!(future, Future::End(_));
-        let mut step = Step::Continue;
+        let mut step = PrefilterOutcome::Continue;
         let mut first_possible = 0;
         loop {
             let start = partition.start as usize;
@@ -260,10 +260,10 @@ impl Matcher {
             {
                 partition.start = rows.next(start) as u32;
                 attempt.stop(1);
-            } else if step != Step::Continue || start == rows.end() {
+            } else if step != PrefilterOutcome::Continue || start == rows.end() {
                 if prefilter.uses_bounds {
                     *stop_time = has_row.then(|| rows.time(prefilter.cursor));
-                } else if step == Step::TooManyPartialMatches {
+                } else if step == PrefilterOutcome::TooManyPartialMatches {
                     *backoff = PREFILTER_BACKOFF;
                 } else if start < prefilter.cursor {
                     *backoff = STOP_BACKOFF;

@@ -26,17 +26,17 @@ pub struct Partition {
     pub(super) has_dropped_rows: bool,
     pub(super) needs_end: bool,
     /// Kept only if it is too long to repeat for each row.
-    pub(super) progress: Option<Box<Progress>>,
+    pub(super) progress: Option<Box<SearchProgress>>,
     pub(super) index: Option<Box<BlockIndex>>,
-    /// The bytes of the last stored version's rows with which the rows begin.
+    /// `rows` begins with this range of the last stored version's `rows`.
     pub(super) stored: Range<u32>,
-    /// Whether `rows` lacks those bytes.
+    /// Whether `rows` lacks the `stored` bytes.
     is_delta: bool,
 }
 
 /// How far the search has come. At most one of the attempt and the prefilter is running.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct SearchProgress {
     pub attempt: Attempt,
     pub prefilter: Option<Prefilter>,
     /// The long attempts that must fail before the prefilter is tried again without bounds.
@@ -45,7 +45,7 @@ pub(super) struct Progress {
     pub stop_time: Option<i64>,
 }
 
-impl Progress {
+impl SearchProgress {
     fn heap_bytes(&self) -> usize {
         size_of::<Self>()
             + self.attempt.heap_bytes()

@@ -6,7 +6,7 @@
 
 use super::{
     attempt::Search,
-    bounds::Bounds,
+    bounds::ConditionBounds,
     registers::Position,
     rows::{RowOffset, Rows},
 };
@@ -22,7 +22,7 @@ const BOUNDS_BYTES_MAX: usize = 64 << 20;
 pub struct Prefilter {
     /// The next row to try. No match ends before it.
     pub cursor: RowOffset,
-    /// Whether it tests [`Bounds`], whose registers all partial matches share.
+    /// Whether it tests [`ConditionBounds`], whose registers all partial matches share.
     pub uses_bounds: bool,
     /// The state and the earliest starting row of each partial match, in the order of those rows.
     list: Vec<(StateId, RowOffset)>,
@@ -31,7 +31,7 @@ pub struct Prefilter {
 
 /// What a row means for the prefilter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum PrefilterOutcome {
     Continue,
     /// A match may end at the row, a condition has an error there, or no partial match is left.
     Stop,
@@ -45,7 +45,12 @@ impl Prefilter {
     }
 
     /// Tries the row at the cursor. Also returns the first row from which a match is still possible.
-    pub fn step(&mut self, search: &Search, rows: Rows<'_>, match_number: u64) -> (Step, RowOffset) {
+    pub fn step(
+        &mut self,
+        search: &Search,
+        rows: Rows<'_>,
+        match_number: u64,
+    ) -> (PrefilterOutcome, RowOffset) {
         let row = self.cursor;
         let width = search.layout.registers;
         let states = &search.automaton.states;
@@ -65,7 +70,12 @@ impl Prefilter {
                 let fits = match condition.map_or(Ok(true), |it| it.holds(&search.layout, &position)) {
                     Ok(false) => false,
                     Ok(true) if state.accepts.is_none() && !state.accepts_at_end => true,
-                    _ => return (Step::Stop, self.list.get(count).map_or(start, |(_, first)| *first)),
+                    _ => {
+                        return (
+                            PrefilterOutcome::Stop,
+                            self.list.get(count).map_or(start, |(_, first)| *first),
+                        );
+                    }
                 };
                 let is_same =
                     |other: usize| self.list[other].0 == to && others[other * width..][..width] == *registers;
@@ -74,7 +84,7 @@ impl Prefilter {
                 }
                 self.registers.truncate(self.list.len() * width);
                 if self.list.len() - count > PARTIAL_MATCHES_MAX {
-                    return (Step::TooManyPartialMatches, self.list[count].1);
+                    return (PrefilterOutcome::TooManyPartialMatches, self.list[count].1);
                 }
                 if fits && search.possessive.contains(state.variable) {
                     break;
@@ -89,15 +99,15 @@ impl Prefilter {
     pub fn step_with_bounds(
         &mut self,
         search: &Search,
-        bounds: &Bounds,
+        bounds: &ConditionBounds,
         rows: Rows<'_>,
-    ) -> (Step, RowOffset) {
+    ) -> (PrefilterOutcome, RowOffset) {
         let row = self.cursor;
         let width = bounds.layout.registers;
         let states = &search.automaton.states;
         self.list.push((Automaton::initial(false), row));
         let count = self.list.len();
-        let stop = (Step::Stop, self.list[0].1);
+        let stop = (PrefilterOutcome::Stop, self.list[0].1);
         if rows.end() > BOUNDS_BYTES_MAX {
             return stop;
         }
@@ -126,10 +136,12 @@ impl Prefilter {
     }
 
     /// Drops the `count` partial matches from before the row at the cursor, and moves the cursor.
-    fn finish_row(&mut self, count: usize, rows: Rows<'_>) -> (Step, RowOffset) {
+    fn finish_row(&mut self, count: usize, rows: Rows<'_>) -> (PrefilterOutcome, RowOffset) {
         self.list.drain(..count);
         self.cursor = rows.next(self.cursor);
-        self.list.first().map_or((Step::Stop, self.cursor), |(_, start)| (Step::Continue, *start))
+        self.list
+            .first()
+            .map_or((PrefilterOutcome::Stop, self.cursor), |(_, start)| (PrefilterOutcome::Continue, *start))
     }
 
     pub fn heap_bytes(&self) -> usize {

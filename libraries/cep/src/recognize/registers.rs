@@ -9,7 +9,7 @@ use arrow::datatypes::DataType;
 use thalweg_library::Result;
 
 use super::{
-    blocks::Block,
+    blocks::BlockStatistics,
     definition::{Aggregate, Navigation, Reference, Variables},
     encoding::width_of,
     rows::{RowOffset, Rows},
@@ -136,7 +136,7 @@ impl Layout {
         registers: &mut [i64],
         variable: Variable,
         rows: Rows<'_>,
-        block: &Block,
+        block: &BlockStatistics,
     ) -> Option<()> {
         let statistics =
             |argument: Argument| block.columns[argument.column].as_ref().filter(|_| !argument.by_variable);

@@ -21,7 +21,7 @@ use crate::{
     operator::{
         broadcast::PassBoth,
         calc::Calc,
-        interval_join::{Bounds, Condition, IntervalJoin},
+        interval_join::{IntervalCondition, IntervalJoin, TimeBounds},
         join::{Join, JoinPlan},
         lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
         temporal_join::{TemporalJoin, TemporalPlan, Versions},
@@ -81,8 +81,8 @@ impl BuildContext<'_> {
             Ok(Order { time: rows.time as usize, keys: self.expressions(&rows.keys, input)? })
         };
         let orders = [order(&join.left, &pair.inputs[0])?, order(&join.right, &pair.inputs[1])?];
-        let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
-        let condition = Condition::of(&codec::decode(&join.plan, self.context)?, orders, bounds)?;
+        let bounds = TimeBounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
+        let condition = IntervalCondition::of(&codec::decode(&join.plan, self.context)?, orders, bounds)?;
         let memory = self.memory(pair.name);
         let mut operator =
             IntervalJoin::new(condition, pair.inputs.clone(), Arc::clone(&schema), self.key_groups, memory)?;

@@ -182,7 +182,7 @@ impl BuildContext<'_> {
             }
             None => {
                 let output = Arc::clone(&output);
-                let reach = over_partitions::Reach::of(&plan, keys.len(), &without_weight(&input))
+                let reach = over_partitions::FrameReach::of(&plan, keys.len(), &without_weight(&input))
                     .unwrap_or_default();
                 let shape = over_partitions::Shape { functions, reach, keys, input, output };
                 let mut operator = OverPartitions::new(shape, groups, memory)?;

@@ -125,7 +125,7 @@ pub trait Accumulators: Send {
         Vec::new()
     }
 
-    /// Returns the summaries of `groups`.
+    /// Returns one column for each of [`Self::summary_types`], with a row for each of `groups`.
     fn summaries(&mut self, _groups: &[u32]) -> Result<Vec<ArrayRef>> {
         Ok(Vec::new())
     }

@@ -39,12 +39,12 @@ pub struct Entries {
     pub(super) key_columns: usize,
     /// `None` if all entries stay in memory.
     pub(super) spilled: Option<SpilledEntries>,
-    pub(super) lookup: Lookup,
+    pub(super) lookup: DiskLookup,
 }
 
 /// How an aggregate reads its entries from disk.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Lookup {
+pub enum DiskLookup {
     ByValue,
     /// Can also read all entries of a group, but takes longer to find that a value is new.
     ByValueOrGroup,
@@ -60,7 +60,7 @@ pub struct Changes {
 
 impl Entries {
     /// Creates empty counts for values of `types`, checkpointed as state table `number`.
-    pub fn new(number: u16, keys: &Schema, types: &[DataType], lookup: Lookup) -> Result<Self> {
+    pub fn new(number: u16, keys: &Schema, types: &[DataType], lookup: DiskLookup) -> Result<Self> {
         let values = types
             .iter()
             .enumerate()

@@ -14,7 +14,7 @@ use super::{
     by_group::ByGroup,
     count::Count,
     distinct::Distinct,
-    entries::{Entries, Lookup},
+    entries::{DiskLookup, Entries},
     extreme::MinMax,
     extreme_text::TextMinMax,
     first_last::RetractableFirstLast,
@@ -80,7 +80,7 @@ fn create(
             Some(Box::new(Sum::<Decimal128Type>::new(function.field().data_type().clone())))
         }
         ("min" | "max", Some(data_type)) if updating => Some(Box::new(RetractableMinMax::new(
-            entries(Lookup::ByValueOrGroup)?,
+            entries(DiskLookup::ByValueOrGroup)?,
             data_type.clone(),
             name == "max",
         )?)),
@@ -90,7 +90,7 @@ fn create(
     match columnar {
         // `DISTINCT` makes no difference to `MIN` and `MAX`.
         Some(columnar) if function.is_distinct() && name != "min" && name != "max" => {
-            Ok(Box::new(Distinct { entries: entries(Lookup::ByValue)?, inner: columnar }))
+            Ok(Box::new(Distinct { entries: entries(DiskLookup::ByValue)?, inner: columnar }))
         }
         Some(columnar) => Ok(columnar),
         None if updating => Ok(Box::new(ReplayedAggregate::new(Arc::clone(function), types))),

@@ -16,10 +16,10 @@ use super::accumulators::{Accumulators, Rows};
 use crate::state::{heap::heap_bytes, key_group::hashes};
 
 /// A group, whether a change can be its result, and the change's number in the order of arrival.
-type Position = (u32, bool, u64);
+type ChangeKey = (u32, bool, u64);
 
 /// An insertion, or a retraction whose insertion has not arrived.
-struct Change {
+struct ValueChange {
     /// In Arrow's row format.
     value: Box<[u8]>,
     hash: u64,
@@ -34,7 +34,7 @@ pub struct RetractableFirstLast {
     fields: Fields,
     converter: RowConverter,
     null: OwnedRow,
-    changes: BTreeMap<Position, Change>,
+    changes: BTreeMap<ChangeKey, ValueChange>,
     /// By a change's group, hash and number: whether it can be the result.
     by_value: BTreeMap<(u32, u64, u64), bool>,
     next_number: u64,
@@ -79,24 +79,24 @@ impl RetractableFirstLast {
             self.next_number += 1;
             self.insert(
                 (group, weight > 0 && !is_ignored, self.next_number),
-                Change { value: value.into(), hash, weight },
+                ValueChange { value: value.into(), hash, weight },
             );
         }
     }
 
-    fn oldest(&self, group: u32, hash: u64) -> Option<Position> {
+    fn oldest(&self, group: u32, hash: u64) -> Option<ChangeKey> {
         let ((.., number), is_candidate) =
             self.by_value.range((group, hash, 0)..=(group, hash, u64::MAX)).next()?;
         Some((group, *is_candidate, *number))
     }
 
-    fn insert(&mut self, position @ (group, is_candidate, number): Position, change: Change) {
+    fn insert(&mut self, position @ (group, is_candidate, number): ChangeKey, change: ValueChange) {
         self.value_bytes += heap_bytes(change.value.len());
         self.by_value.insert((group, change.hash, number), is_candidate);
         self.changes.insert(position, change);
     }
 
-    fn remove(&mut self, position @ (group, _, number): Position) {
+    fn remove(&mut self, position @ (group, _, number): ChangeKey) {
         if let Some(change) = self.changes.remove(&position) {
             self.value_bytes -= heap_bytes(change.value.len());
             self.by_value.remove(&(group, change.hash, number));
@@ -119,7 +119,7 @@ impl RetractableFirstLast {
     }
 }
 
-fn positions_of(group: u32) -> RangeInclusive<Position> {
+fn positions_of(group: u32) -> RangeInclusive<ChangeKey> {
     (group, false, 0)..=(group, true, u64::MAX)
 }
 
@@ -197,7 +197,7 @@ impl Accumulators for RetractableFirstLast {
 
     fn bytes(&self) -> usize {
         // A B-tree node uses about twice the size of its elements.
-        self.changes.len() * 2 * size_of::<(Position, Change, (u32, u64, u64))>() + self.value_bytes
+        self.changes.len() * 2 * size_of::<(ChangeKey, ValueChange, (u32, u64, u64))>() + self.value_bytes
     }
 }
 

@@ -17,7 +17,7 @@ use datafusion::error::Result;
 
 use super::{
     accumulators::{Rows, gather},
-    entries::{Changes, Entries, Lookup, group_numbers},
+    entries::{Changes, DiskLookup, Entries, group_numbers},
 };
 use crate::state::{
     Snapshot, StateChunk, check_schema,
@@ -38,12 +38,12 @@ pub struct SpilledEntries {
     summaries: LsmTable,
     /// Entries changed since the last flush. Entries that are still in `Entries::dirty` may be missing here.
     unflushed: IdSet,
-    groups: Vec<Group>,
+    groups: Vec<GroupEntryCount>,
 }
 
 /// The entries of a group that is in memory.
 #[derive(Clone, Copy, Default)]
-struct Group {
+struct GroupEntryCount {
     size: i64,
     /// Whether some of them may be on disk only.
     is_partial: bool,
@@ -57,13 +57,13 @@ impl SpilledEntries {
         }
     }
 
-    fn group(&self, group: usize) -> Group {
+    fn group(&self, group: usize) -> GroupEntryCount {
         self.groups.get(group).copied().unwrap_or_default()
     }
 
-    fn group_mut(&mut self, group: usize) -> &mut Group {
+    fn group_mut(&mut self, group: usize) -> &mut GroupEntryCount {
         if group >= self.groups.len() {
-            self.groups.resize(group + 1, Group::default());
+            self.groups.resize(group + 1, GroupEntryCount::default());
         }
         &mut self.groups[group]
     }
@@ -81,7 +81,7 @@ impl SpilledEntries {
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        self.unflushed.bytes() + self.groups.capacity() * size_of::<Group>()
+        self.unflushed.bytes() + self.groups.capacity() * size_of::<GroupEntryCount>()
     }
 }
 
@@ -89,7 +89,7 @@ impl Entries {
     /// Returns whether the entries can be stored on disk. A lookup by group needs a key.
     pub fn can_spill(&self, keys: &KeyTable) -> bool {
         DiskMultimap::supports(keys.schema(), &self.schema)
-            && (self.key_columns > 0 || self.lookup == Lookup::ByValue)
+            && (self.key_columns > 0 || self.lookup == DiskLookup::ByValue)
     }
 
     /// Writes all entries to a new table on `disk`. The summaries, whose types are `summary`, must follow.
@@ -121,8 +121,8 @@ impl Entries {
     /// Returns how many columns of an entry are its key on disk. Bloom filters cover only those.
     fn disk_key_columns(&self) -> usize {
         match self.lookup {
-            Lookup::ByValue => self.schema.fields().len() - 1,
-            Lookup::ByValueOrGroup => self.key_columns,
+            DiskLookup::ByValue => self.schema.fields().len() - 1,
+            DiskLookup::ByValueOrGroup => self.key_columns,
         }
     }
 
@@ -147,7 +147,7 @@ impl Entries {
         let found = spilled.summaries.get(keys)?;
         let groups: Vec<usize> = found.positions.iter().map(|at| groups[*at as usize] as usize).collect();
         for (group, size) in groups.iter().zip(found.values[0].as_primitive::<Int64Type>().values()) {
-            *spilled.group_mut(*group) = Group { size: *size, is_partial: true };
+            *spilled.group_mut(*group) = GroupEntryCount { size: *size, is_partial: true };
         }
         Ok((groups, found.values[1..].to_vec()))
     }
@@ -198,7 +198,7 @@ impl Entries {
     }
 
     /// Loads all spilled entries of `groups`, and returns them: as insertions, or as retractions if they have
-    /// disappeared since the last flush. Requires [`Lookup::ByValueOrGroup`].
+    /// disappeared since the last flush. Requires [`DiskLookup::ByValueOrGroup`].
     pub fn load_groups(&mut self, groups: &[u32], keys: &KeyTable) -> Result<Option<Changes>> {
         let Some(spilled) = self.spilled.as_mut().filter(|_| !groups.is_empty()) else { return Ok(None) };
         groups.iter().for_each(|group| spilled.group_mut(*group as usize).is_partial = false);

@@ -21,32 +21,32 @@ use datafusion::{
 };
 use thalweg_plan::short_circuit::short_circuit;
 
-use super::time_index::{Bounds, HashedRows};
+use super::time_index::{HashedRows, TimeBounds};
 use crate::{
     evaluate::{keys::evaluated, predicate::mask},
     state::{key_group::hashes, sorted_runs::Order},
 };
 
 /// Which rows an interval join pairs, and which it pads. Side 0 is the left input.
-pub struct Condition {
+pub struct IntervalCondition {
     pub(super) join_type: JoinType,
     /// The time column and the keys of each side.
     pub(super) orders: [Order; 2],
     /// Of the left time minus the right time.
-    pub(super) bounds: Bounds,
+    pub(super) bounds: TimeBounds,
     pub(super) nulls: NullEquality,
     pub(super) filter: Option<JoinFilter>,
 }
 
 /// Pairs of an incoming row and a stored row.
-pub(super) struct Pairs {
+pub(super) struct RowPairs {
     /// The position of each incoming row in its batch.
     pub positions: UInt32Array,
     /// The left and the right row of each pair.
     pub rows: [RecordBatch; 2],
 }
 
-impl Pairs {
+impl RowPairs {
     fn retain(&mut self, holds: &BooleanArray) -> Result<()> {
         if holds.true_count() < holds.len() {
             self.positions = filter(&self.positions, holds)?.as_primitive::<UInt32Type>().clone();
@@ -58,10 +58,10 @@ impl Pairs {
     }
 }
 
-impl Condition {
+impl IntervalCondition {
     /// Takes the type and the filter from the join in `plan`. `bounds` are those of the left time minus the
     /// right time.
-    pub fn of(plan: &Arc<dyn ExecutionPlan>, orders: [Order; 2], bounds: Bounds) -> Result<Self> {
+    pub fn of(plan: &Arc<dyn ExecutionPlan>, orders: [Order; 2], bounds: TimeBounds) -> Result<Self> {
         let (join_type, nulls, filter) = if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
             (*join.join_type(), join.null_equality(), join.filter())
         } else if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>() {
@@ -87,7 +87,7 @@ impl Condition {
     }
 
     /// Returns the bounds of the side's time minus that of the other side.
-    pub(super) fn bounds_of(&self, side: usize) -> Bounds {
+    pub(super) fn bounds_of(&self, side: usize) -> TimeBounds {
         if side == 0 { self.bounds } else { self.bounds.swapped() }
     }
 
@@ -111,7 +111,7 @@ impl Condition {
     }
 
     /// Removes the pairs whose keys differ or that fail the filter.
-    pub(super) fn apply(&self, pairs: &mut Pairs) -> Result<()> {
+    pub(super) fn apply(&self, pairs: &mut RowPairs) -> Result<()> {
         if self.hashes_may_collide(&pairs.rows[0])? {
             let left = evaluated(&self.orders[0].keys, &pairs.rows[0])?;
             let right = evaluated(&self.orders[1].keys, &pairs.rows[1])?;

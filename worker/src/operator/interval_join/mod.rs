@@ -14,6 +14,6 @@ mod operator;
 #[cfg(test)]
 mod tests;
 
-pub use condition::Condition;
+pub use condition::IntervalCondition;
 pub use operator::IntervalJoin;
-pub use time_index::Bounds;
+pub use time_index::TimeBounds;

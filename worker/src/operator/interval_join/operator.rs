@@ -10,12 +10,12 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    condition::{Condition, Pairs},
-    search::Search,
+    condition::{IntervalCondition, RowPairs},
+    search::PairSearch,
     spilled::SpilledRows,
     stored::StoredSide,
-    time_index::{Bounds, HashedRows},
-    unmatched::{Unmatched, WAITING},
+    time_index::{HashedRows, TimeBounds},
+    unmatched::{UnmatchedRows, WAITING},
 };
 use crate::{
     late_rows::LateRows,
@@ -31,13 +31,13 @@ use crate::{
 /// Joins each arriving row with the other side's stored rows, and stores it while a match can still arrive.
 /// An outer join pads a row once none can, so its output is insert-only too.
 pub struct IntervalJoin {
-    condition: Condition,
+    condition: IntervalCondition,
     inputs: [SchemaRef; 2],
     schema: SchemaRef,
     pub(super) sides: [StoredSide; 2],
     /// `None` for a side that is not preserved.
-    unmatched: [Option<Unmatched>; 2],
-    pending: Option<Pending>,
+    unmatched: [Option<UnmatchedRows>; 2],
+    pending: Option<PendingInput>,
     /// `None` if all rows stay in memory.
     disk: Option<LocalDisk>,
     progress: Progress,
@@ -45,14 +45,14 @@ pub struct IntervalJoin {
 }
 
 /// An input whose output is not complete.
-enum Pending {
-    Batch(Probe),
+enum PendingInput {
+    Batch(ProbeBatch),
     Watermark(Watermark),
 }
 
-struct Probe {
+struct ProbeBatch {
     side: usize,
-    search: Search,
+    search: PairSearch,
     /// For each incoming row, whether it has no match yet. Empty unless the side is preserved.
     is_unmatched: Vec<bool>,
 }
@@ -60,14 +60,15 @@ struct Probe {
 impl IntervalJoin {
     /// Creates the operator. `schema` has the columns of the left input, then those of the right.
     pub fn new(
-        condition: Condition,
+        condition: IntervalCondition,
         inputs: [SchemaRef; 2],
         schema: SchemaRef,
         key_groups: u16,
         memory: MemoryReservation,
     ) -> Result<Self> {
         let unmatched = |side: usize| {
-            let create = || Unmatched::new(&inputs[side], &condition.orders[side], side as u16, key_groups);
+            let create =
+                || UnmatchedRows::new(&inputs[side], &condition.orders[side], side as u16, key_groups);
             condition.preserves(side).then(create).transpose()
         };
         let unmatched = [unmatched(0)?, unmatched(1)?];
@@ -112,12 +113,13 @@ impl IntervalJoin {
     }
 
     /// Emits the next pairs of a batch, and stores the batch after the last.
-    fn probe(&mut self, mut probe: Probe, next: &mut Next<'_>) -> Result<()> {
+    fn probe(&mut self, mut probe: ProbeBatch, next: &mut Next<'_>) -> Result<()> {
         let other = 1 - probe.side;
         if let Some((positions, stored)) = probe.search.next_pairs(&self.sides[other])? {
             let incoming = &probe.search.incoming;
             let own = take_record_batch(&incoming.rows, &positions)?;
-            let mut pairs = Pairs { positions, rows: if other == 1 { [own, stored] } else { [stored, own] } };
+            let mut pairs =
+                RowPairs { positions, rows: if other == 1 { [own, stored] } else { [stored, own] } };
             self.condition.apply(&mut pairs)?;
             let positions = pairs.positions.values().iter().map(|position| *position as usize);
             if self.condition.preserves(probe.side) {
@@ -133,14 +135,14 @@ impl IntervalJoin {
         if probe.search.is_done() {
             self.store(probe, next)?;
         } else {
-            self.pending = Some(Pending::Batch(probe));
+            self.pending = Some(PendingInput::Batch(probe));
         }
         self.reserve_or_spill(0)
     }
 
     /// Stores a joined batch. An outer join leaves out the rows that have expired already, and pads them now.
-    fn store(&mut self, probe: Probe, next: &mut Next<'_>) -> Result<()> {
-        let Probe { side, search, is_unmatched } = probe;
+    fn store(&mut self, probe: ProbeBatch, next: &mut Next<'_>) -> Result<()> {
+        let ProbeBatch { side, search, is_unmatched } = probe;
         let mut incoming = search.incoming;
         let expired_ms = self.expired_ms(side);
         let mut waits = BooleanArray::from(is_unmatched);
@@ -168,7 +170,7 @@ impl IntervalJoin {
             if let Some(unmatched) = &mut self.unmatched[side]
                 && let Some(rows) = unmatched.next_expired(expired_ms)?
             {
-                self.pending = Some(Pending::Watermark(watermark));
+                self.pending = Some(PendingInput::Watermark(watermark));
                 return self.emit_padded(side, &rows, next);
             }
         }
@@ -178,7 +180,7 @@ impl IntervalJoin {
         }
         // The time columns stay event time, so the watermark is delayed by the largest distance between them.
         // A row at exactly that distance may still be padded.
-        let Bounds { lower_ms, upper_ms } = self.condition.bounds;
+        let TimeBounds { lower_ms, upper_ms } = self.condition.bounds;
         let delay_ms =
             upper_ms.max(-lower_ms).max(0).saturating_add(self.condition.join_type.is_outer().into());
         next.watermark(Watermark(watermark.0.saturating_sub(delay_ms)))
@@ -212,7 +214,7 @@ impl IntervalJoin {
             if disk.takes(&self.memory, self.bytes() + more_bytes, pages) {
                 return Ok(());
             }
-            self.unmatched.iter_mut().flatten().try_for_each(Unmatched::spill)?;
+            self.unmatched.iter_mut().flatten().try_for_each(UnmatchedRows::spill)?;
             // A search refers to the blocks in memory.
             if self.pending.is_some() {
                 return Ok(());
@@ -227,7 +229,7 @@ impl IntervalJoin {
         self.sides
             .iter()
             .map(StoredSide::bytes)
-            .chain(self.unmatched.iter().flatten().map(Unmatched::bytes))
+            .chain(self.unmatched.iter().flatten().map(UnmatchedRows::bytes))
             .sum()
     }
 }
@@ -252,8 +254,8 @@ impl PairOperator for IntervalJoin {
             self.sides[other].build_index()?;
         }
         let is_unmatched = if is_preserved { vec![true; count] } else { Vec::new() };
-        let search = Search::new(incoming, bounds, &self.sides[other]);
-        self.probe(Probe { side, search, is_unmatched }, next)
+        let search = PairSearch::new(incoming, bounds, &self.sides[other]);
+        self.probe(ProbeBatch { side, search, is_unmatched }, next)
     }
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
@@ -268,8 +270,8 @@ impl PairOperator for IntervalJoin {
 
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         match self.pending.take() {
-            Some(Pending::Batch(probe)) => self.probe(probe, next),
-            Some(Pending::Watermark(watermark)) => self.advance(watermark, next),
+            Some(PendingInput::Batch(probe)) => self.probe(probe, next),
+            Some(PendingInput::Watermark(watermark)) => self.advance(watermark, next),
             None => Ok(()),
         }
     }

@@ -14,30 +14,30 @@ use datafusion::error::Result;
 use super::{
     spilled::PageKey,
     stored::StoredSide,
-    time_index::{Bounds, Cursor, HashedRows, Retention, TimeIndex, overlap},
+    time_index::{HashedRows, IndexCursor, RowRetention, TimeBounds, TimeIndex, overlap},
 };
 use crate::evaluate::times::times;
 
 /// A search in a side that does not change meanwhile.
-pub(super) struct Search {
+pub(super) struct PairSearch {
     pub incoming: HashedRows,
     /// Of an incoming time minus a stored time.
-    bounds: Bounds,
-    parts: VecDeque<Part>,
+    bounds: TimeBounds,
+    parts: VecDeque<UnsearchedRows>,
     /// Empty unless a part is scanned.
     incoming_index: TimeIndex,
 }
 
 /// Stored rows that have yet to be searched.
-enum Part {
-    Indexed(Cursor),
+enum UnsearchedRows {
+    Indexed(IndexCursor),
     Block(usize),
     Pages { table: usize, pages: Vec<PageKey> },
-    Loaded(HashedRows, Cursor),
+    Loaded(HashedRows, IndexCursor),
 }
 
-impl Search {
-    pub fn new(incoming: HashedRows, bounds: Bounds, stored: &StoredSide) -> Self {
+impl PairSearch {
+    pub fn new(incoming: HashedRows, bounds: TimeBounds, stored: &StoredSide) -> Self {
         let times = bounds.matching(&incoming.span);
         let mut parts = VecDeque::new();
         let mut sorted = Vec::new();
@@ -47,17 +47,19 @@ impl Search {
                 sorted.extend(incoming.hashes.iter().copied().zip(incoming.times.iter().copied()));
                 sorted.sort_unstable();
             }
-            parts.extend(rows.reads(&sorted, bounds).into_iter().map(|pages| Part::Pages { table, pages }));
+            parts.extend(
+                rows.reads(&sorted, bounds).into_iter().map(|pages| UnsearchedRows::Pages { table, pages }),
+            );
         }
         if stored.index.is_none() {
             let blocks = (0..stored.blocks.len()).filter(|at| overlap(&stored.blocks[*at].span, &times));
-            parts.extend(blocks.map(Part::Block));
+            parts.extend(blocks.map(UnsearchedRows::Block));
         }
         let mut incoming_index = TimeIndex::default();
         if !parts.is_empty() {
             incoming_index.insert(&incoming, 0);
         }
-        parts.push_back(Part::Indexed(Cursor::default()));
+        parts.push_back(UnsearchedRows::Indexed(IndexCursor::default()));
         Self { incoming, bounds, parts, incoming_index }
     }
 
@@ -69,34 +71,38 @@ impl Search {
     pub fn next_pairs(&mut self, stored: &StoredSide) -> Result<Option<(UInt32Array, RecordBatch)>> {
         while let Some(part) = self.parts.pop_front() {
             match part {
-                Part::Indexed(mut cursor) => {
+                UnsearchedRows::Indexed(mut cursor) => {
                     let Some(index) = &stored.index else { continue };
                     let (positions, ids) =
                         index.find(&self.incoming, self.bounds, stored.retention, &mut cursor);
                     if cursor.row < self.incoming.hashes.len() {
-                        self.parts.push_front(Part::Indexed(cursor));
+                        self.parts.push_front(UnsearchedRows::Indexed(cursor));
                     }
                     if !ids.is_empty() {
                         return Ok(Some((positions.into(), stored.take(&ids)?)));
                     }
                 }
-                Part::Block(at) => {
+                UnsearchedRows::Block(at) => {
                     let block = &stored.blocks[at];
                     self.load(block.rows.clone(), block.first_id.., stored)?;
                 }
-                Part::Pages { table, pages } => {
+                UnsearchedRows::Pages { table, pages } => {
                     let (rows, ids) = stored.spilled[table].read(&pages)?;
                     self.load(rows, ids.values().iter().copied(), stored)?;
                 }
-                Part::Loaded(loaded, mut cursor) => {
-                    let (rows, positions) =
-                        self.incoming_index.find(&loaded, self.bounds.swapped(), Retention::ALL, &mut cursor);
+                UnsearchedRows::Loaded(loaded, mut cursor) => {
+                    let (rows, positions) = self.incoming_index.find(
+                        &loaded,
+                        self.bounds.swapped(),
+                        RowRetention::ALL,
+                        &mut cursor,
+                    );
                     if rows.is_empty() {
                         continue;
                     }
                     let rows = take_record_batch(&loaded.rows, &UInt32Array::from(rows))?;
                     if cursor.row < loaded.hashes.len() {
-                        self.parts.push_front(Part::Loaded(loaded, cursor));
+                        self.parts.push_front(UnsearchedRows::Loaded(loaded, cursor));
                     }
                     return Ok(Some((
                         UInt32Array::from_iter_values(positions.iter().map(|at| *at as u32)),
@@ -123,7 +129,10 @@ impl Search {
             rows = filter_record_batch(&rows, &kept.into())?;
         }
         if rows.num_rows() > 0 {
-            self.parts.push_front(Part::Loaded(HashedRows::of(rows, &stored.order)?, Cursor::default()));
+            self.parts.push_front(UnsearchedRows::Loaded(
+                HashedRows::of(rows, &stored.order)?,
+                IndexCursor::default(),
+            ));
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::time_index::{Bounds, HashedRows, covering, overlap};
+use super::time_index::{HashedRows, TimeBounds, covering, overlap};
 use crate::state::{
     local_disk::LocalDisk,
     lsm::{LsmTable, Updates},
@@ -29,14 +29,14 @@ pub(super) struct SpilledRows {
     /// From the earliest to the latest time.
     pub span: RangeInclusive<i64>,
     /// For each spill that has any, the pages other than 0, by hash and time.
-    pages: Vec<Vec<Page>>,
+    pages: Vec<Vec<SpilledPage>>,
     page_count: u64,
     /// An upper estimate of the largest page, of those with number 0 and of the others.
     page_bytes: [usize; 2],
     read_bytes: usize,
 }
 
-struct Page {
+struct SpilledPage {
     hash: u64,
     first_ms: i64,
     last_ms: i64,
@@ -84,7 +84,12 @@ impl SpilledRows {
             for page in key.chunks(PAGE_ROWS) {
                 self.page_count += 1;
                 let (hash, first_ms, ..) = page[0];
-                pages.push(Page { hash, first_ms, last_ms: page[page.len() - 1].1, number: self.page_count });
+                pages.push(SpilledPage {
+                    hash,
+                    first_ms,
+                    last_ms: page[page.len() - 1].1,
+                    number: self.page_count,
+                });
                 numbers.resize(numbers.len() + page.len(), self.page_count);
             }
         }
@@ -106,7 +111,7 @@ impl SpilledRows {
     }
 
     /// Returns the pages that may match one of the `sorted` key hashes and times, divided into reads.
-    pub fn reads(&self, sorted: &[(u64, i64)], bounds: Bounds) -> Vec<Vec<PageKey>> {
+    pub fn reads(&self, sorted: &[(u64, i64)], bounds: TimeBounds) -> Vec<Vec<PageKey>> {
         let sought = sorted.iter().map(|(hash, time)| (*hash, bounds.matching(&(*time..=*time))));
         let sought = sought.filter(|(_, times)| overlap(times, &self.span));
         let mut keys: Vec<PageKey> = sought.clone().map(|(hash, _)| (hash, 0)).collect();
@@ -135,7 +140,7 @@ impl SpilledRows {
 
     /// Returns the memory of the list of pages.
     pub fn bytes(&self) -> usize {
-        self.page_count as usize * size_of::<Page>()
+        self.page_count as usize * size_of::<SpilledPage>()
     }
 }
 

@@ -15,7 +15,7 @@ use foldhash::HashMap;
 
 use super::{
     spilled::SpilledRows,
-    time_index::{HashedRows, Retention, TimeIndex, covering, overlap},
+    time_index::{HashedRows, RowRetention, TimeIndex, covering, overlap},
 };
 use crate::{
     evaluate::keys::evaluated,
@@ -38,7 +38,7 @@ const SCAN_START_ROWS: usize = 256;
 /// The memory that a row takes in the index or while it is spilled, if all keys differ.
 const ROW_OVERHEAD_BYTES: usize = 96;
 
-pub(super) struct Block {
+pub(super) struct StoredBlock {
     pub first_id: u64,
     pub rows: RecordBatch,
     /// From the earliest to the latest time.
@@ -48,7 +48,7 @@ pub(super) struct Block {
     chunk: Option<Arc<StateChunk>>,
 }
 
-impl Block {
+impl StoredBlock {
     fn end_id(&self) -> u64 {
         self.first_id + self.rows.num_rows() as u64
     }
@@ -66,11 +66,11 @@ impl Block {
 pub(super) struct StoredSide {
     pub schema: SchemaRef,
     pub order: Order,
-    pub blocks: Vec<Block>,
+    pub blocks: Vec<StoredBlock>,
     /// `None` while the other side has so few batches that scanning the blocks for each is cheaper.
     pub index: Option<TimeIndex>,
     pub spilled: Vec<SpilledRows>,
-    pub retention: Retention,
+    pub retention: RowRetention,
     /// The number of rows in `blocks`.
     pub row_count: usize,
     /// The spilled blocks as checkpoints store them, each with its latest time.
@@ -95,7 +95,7 @@ impl StoredSide {
             blocks: Vec::new(),
             index: None,
             spilled: Vec::new(),
-            retention: Retention::ALL,
+            retention: RowRetention::ALL,
             row_count: 0,
             spilled_chunks: Vec::new(),
             next_expiry_ms: i64::MAX,
@@ -121,7 +121,7 @@ impl StoredSide {
         let bytes = batch_bytes(&rows);
         self.retention.first_ms = self.retention.first_ms.min(*span.start());
         self.next_expiry_ms = self.next_expiry_ms.min(*span.end());
-        self.blocks.push(Block { first_id: self.next_id, rows, span, bytes, chunk });
+        self.blocks.push(StoredBlock { first_id: self.next_id, rows, span, bytes, chunk });
         self.next_id += count as u64;
         self.row_count += count;
         self.block_bytes += bytes;
@@ -130,7 +130,8 @@ impl StoredSide {
         if self.unmerged_blocks == MERGED_BLOCKS { self.merge_last_blocks() } else { Ok(()) }
     }
 
-    /// Merges the new small blocks, and older ones of similar size, so that each row is copied O(log n) times.
+    /// Merges the new small blocks, and older ones of similar size, so that each row is copied O(log n)
+    /// times.
     fn merge_last_blocks(&mut self) -> Result<()> {
         self.unmerged_blocks = 0;
         let Some(mut merged) = self.blocks.pop() else { return Ok(()) };
@@ -207,8 +208,11 @@ impl StoredSide {
 
     /// Lets the rows up to `until_ms` expire. The time never decreases.
     pub fn expire(&mut self, until_ms: i64) {
-        self.retention =
-            Retention { expired_ms: until_ms, recent_id: self.next_id, first_ms: until_ms.saturating_add(1) };
+        self.retention = RowRetention {
+            expired_ms: until_ms,
+            recent_id: self.next_id,
+            first_ms: until_ms.saturating_add(1),
+        };
         if until_ms < self.next_expiry_ms {
             return;
         }

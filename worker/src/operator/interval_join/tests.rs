@@ -17,7 +17,7 @@ use datafusion::{
 };
 use proptest::prelude::*;
 
-use super::{Bounds, Condition, IntervalJoin, time_index::PAIRS_MAX};
+use super::{IntervalCondition, IntervalJoin, TimeBounds, time_index::PAIRS_MAX};
 use crate::{
     operator::{
         testing::{Any, Input, KEY_GROUPS, batch, disk, memory, rows_of, run, run_restored, schema},
@@ -34,14 +34,14 @@ const TYPES: [JoinType; 4] = [JoinType::Inner, JoinType::Left, JoinType::Right, 
 
 /// A join on equal keys and `left.v >= right.v`.
 #[derive(Clone, Copy)]
-struct Case {
+struct JoinCase {
     join_type: JoinType,
-    bounds: Bounds,
+    bounds: TimeBounds,
 }
 
-impl Case {
+impl JoinCase {
     fn new(join_type: JoinType, lower_ms: i64, upper_ms: i64) -> Self {
-        Self { join_type, bounds: Bounds { lower_ms, upper_ms } }
+        Self { join_type, bounds: TimeBounds { lower_ms, upper_ms } }
     }
 
     fn operator(self, disk: Option<&LocalDisk>) -> IntervalJoin {
@@ -49,7 +49,7 @@ impl Case {
         let values = Arc::new(schema(&["l", "r"], "t").project(&[0, 1]).unwrap());
         let value = |name| col(name, &values).unwrap();
         let filter = binary(value("l"), SqlOperator::GtEq, value("r"), &values).unwrap();
-        let condition = Condition {
+        let condition = IntervalCondition {
             join_type: self.join_type,
             orders: [order(), order()],
             bounds: self.bounds,
@@ -122,7 +122,7 @@ proptest! {
         all in prop::collection::vec((0usize..2, 0i64..3, 0i64..3, 0i64..30), 1..30),
         size in 1usize..8, lower_ms in -15i64..10, length in -1i64..20, join_type in 0usize..4
     ) {
-        let case = Case::new(TYPES[join_type], lower_ms, lower_ms + length);
+        let case = JoinCase::new(TYPES[join_type], lower_ms, lower_ms + length);
         let all: Vec<(usize, Row)> =
             all.iter().zip(0..).map(|(row, at)| (row.0, [row.1, row.2, row.3 + at])).collect();
         let of_side = |part: &[(usize, Row)], side: Side| -> Vec<Row> {
@@ -148,14 +148,14 @@ fn rows_at_and_behind_the_watermark_join_the_rows_that_are_kept() {
     let left: [Row; 4] = [[1, 1, 20], [1, 2, 17], [1, 3, 10], [1, 4, 9]];
     let inputs =
         [Input::Rows(Side::Right, rows(&right)), Input::Watermark(20), Input::Rows(Side::Left, rows(&left))];
-    for case in [JoinType::Inner, JoinType::Left].map(|join_type| Case::new(join_type, -5, 5)) {
+    for case in [JoinType::Inner, JoinType::Left].map(|join_type| JoinCase::new(join_type, -5, 5)) {
         assert_eq!(run(|disk| case.any(disk), &inputs), case.reference(&left, &right[1..]));
     }
 }
 
 #[test]
 fn a_row_is_padded_when_it_expires_and_before_the_watermark_reaches_it() {
-    let mut join = Case::new(JoinType::Left, -5, 0).any(None);
+    let mut join = JoinCase::new(JoinType::Left, -5, 0).any(None);
     assert!(join.rows(Side::Left, rows(&[[1, 0, 10]])).is_empty());
     assert!(matches!(join.watermark(Watermark(15))[..], [Element::Watermark(Watermark(9))]));
     assert!(matches!(
@@ -171,14 +171,15 @@ fn null_keys_and_times_match_nothing() {
         columns[column] = nullif(&columns[column], &BooleanArray::from(vec![true, false])).unwrap();
         let both = RecordBatch::try_new(schema, columns).unwrap();
         let inputs = [Side::Left, Side::Right].map(|side| Input::Rows(side, both.clone()));
-        let counts = TYPES.map(|join_type| run(|disk| Case::new(join_type, 0, 0).any(disk), &inputs).len());
+        let counts =
+            TYPES.map(|join_type| run(|disk| JoinCase::new(join_type, 0, 0).any(disk), &inputs).len());
         assert_eq!(counts, [1, 2, 2, 3]);
     }
 }
 
 #[test]
 fn a_hot_key_gives_its_pairs_in_any_order_of_arrival() {
-    let case = Case::new(JoinType::Full, -20, 20);
+    let case = JoinCase::new(JoinType::Full, -20, 20);
     let left: Vec<Row> = (0..900).map(|at| [1, at % 5, at * 7 % 900]).collect();
     let right: Vec<Row> = (0..900).map(|at| [1, at % 7, 1000 - at]).collect();
     let parts = left.chunks(450).zip(right.chunks(450));
@@ -190,7 +191,7 @@ fn a_hot_key_gives_its_pairs_in_any_order_of_arrival() {
 
 #[test]
 fn rare_batches_scan_and_frequent_ones_use_the_index() {
-    let mut join = Case::new(JoinType::Inner, 0, 0).operator(None);
+    let mut join = JoinCase::new(JoinType::Inner, 0, 0).operator(None);
     feed(&mut join, Side::Left, &vec![[1, 0, 0]; 5000]);
     for has_index in [false, false, false, true] {
         assert_eq!(feed(&mut join, Side::Right, &[[1, 0, 0]; 2])[..2], [PAIRS_MAX, 10_000 - PAIRS_MAX]);
@@ -202,7 +203,7 @@ fn rare_batches_scan_and_frequent_ones_use_the_index() {
 fn a_lookup_reads_few_of_the_spilled_rows_of_a_hot_key() {
     let dir = tempfile::tempdir().unwrap();
     let pool: Arc<dyn MemoryPool> = Arc::new(GreedyMemoryPool::new(64 << 10));
-    let case = Case::new(JoinType::Inner, -5, 5);
+    let case = JoinCase::new(JoinType::Inner, -5, 5);
     let mut join = case.operator(Some(&disk(dir.path(), &pool)));
     feed(&mut join, Side::Left, &(0..10_000).map(|time| [1, 0, time]).collect::<Vec<_>>());
     let hash = order().positions(&rows(&[[1, 0, 0]])).unwrap()[0].hash;
@@ -214,7 +215,7 @@ fn a_lookup_reads_few_of_the_spilled_rows_of_a_hot_key() {
 
 #[test]
 fn state_and_checkpoints_of_small_batches_follow_the_interval() {
-    let mut join = Case::new(JoinType::Full, -500, 500).operator(None);
+    let mut join = JoinCase::new(JoinType::Full, -500, 500).operator(None);
     let mut stored = HashSet::new();
     let mut stored_rows = 0;
     let mut bytes = Vec::new();
@@ -239,7 +240,7 @@ fn state_and_checkpoints_of_small_batches_follow_the_interval() {
 
 #[test]
 fn a_padded_row_does_not_match_after_subtasks_are_merged() {
-    let case = Case::new(JoinType::Left, -5, 0);
+    let case = JoinCase::new(JoinType::Left, -5, 0);
     let left: [Row; 4] = [[1, 0, 10], [1, 0, 30], [2, 0, 10], [2, 0, 30]];
     let mut restored = Restored::default();
     let mut out = Vec::new();

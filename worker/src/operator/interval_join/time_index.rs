@@ -21,12 +21,12 @@ const ENTRY_BYTES: usize = 24;
 
 /// The inclusive range of one row's time minus that of another. Either bound may be negative.
 #[derive(Debug, Clone, Copy)]
-pub struct Bounds {
+pub struct TimeBounds {
     pub lower_ms: i64,
     pub upper_ms: i64,
 }
 
-impl Bounds {
+impl TimeBounds {
     /// Returns the bounds with the two rows swapped.
     pub(super) fn swapped(self) -> Self {
         Self { lower_ms: self.upper_ms.saturating_neg(), upper_ms: self.lower_ms.saturating_neg() }
@@ -75,17 +75,16 @@ impl HashedRows {
     }
 }
 
-/// The time and the id of a row.
-type Entry = (i64, u64);
+type TimeAndId = (i64, u64);
 
 /// The rows of one key hash, in order.
-enum Entries {
-    List(SmallVec<[Entry; 1]>),
-    Tree(BTreeSet<Entry>),
+enum RowsByTime {
+    List(SmallVec<[TimeAndId; 1]>),
+    Tree(BTreeSet<TimeAndId>),
 }
 
-impl Entries {
-    fn insert(&mut self, entry: Entry) {
+impl RowsByTime {
+    fn insert(&mut self, entry: TimeAndId) {
         match self {
             Self::List(list) if list.last().is_none_or(|last| *last < entry) => list.push(entry),
             Self::List(list) => match list.partition_point(|known| *known < entry) {
@@ -97,7 +96,7 @@ impl Entries {
     }
 
     /// Visits the entries from `first` on, and returns the one at which `stops` is true.
-    fn visit(&self, first: Entry, stops: impl FnMut(&Entry) -> bool) -> Option<Entry> {
+    fn visit(&self, first: TimeAndId, stops: impl FnMut(&TimeAndId) -> bool) -> Option<TimeAndId> {
         match self {
             Self::List(list) => {
                 list[list.partition_point(|known| *known < first)..].iter().copied().find(stops)
@@ -126,15 +125,15 @@ impl Entries {
 
 /// Where a search continues.
 #[derive(Default)]
-pub(super) struct Cursor {
+pub(super) struct IndexCursor {
     /// The first row that may have more matches.
     pub row: usize,
-    entry: Option<Entry>,
+    entry: Option<TimeAndId>,
 }
 
 /// Which stored rows have not expired.
 #[derive(Clone, Copy)]
-pub(super) struct Retention {
+pub(super) struct RowRetention {
     /// Rows up to this time expired at the last watermark.
     pub expired_ms: i64,
     /// The rows from this id on came after that watermark, and stay at least until the next.
@@ -143,7 +142,7 @@ pub(super) struct Retention {
     pub first_ms: i64,
 }
 
-impl Retention {
+impl RowRetention {
     pub const ALL: Self = Self { expired_ms: i64::MIN, recent_id: 0, first_ms: i64::MIN };
 
     pub fn keeps(self, time_ms: i64, id: u64) -> bool {
@@ -156,7 +155,7 @@ impl Retention {
 pub(super) struct TimeIndex {
     /// The low half of each hash, and its position in `keys`. Small slots make the table cheap to grow.
     slots: HashTable<(u32, u32)>,
-    keys: Vec<(u64, Entries)>,
+    keys: Vec<(u64, RowsByTime)>,
     entries: usize,
 }
 
@@ -167,7 +166,7 @@ impl TimeIndex {
             if let Some(key) = self.position(*hash) {
                 self.keys[key].1.insert((*time, id));
             } else {
-                self.keys.push((*hash, Entries::List(SmallVec::from_buf([(*time, id)]))));
+                self.keys.push((*hash, RowsByTime::List(SmallVec::from_buf([(*time, id)]))));
                 self.add_slot(self.keys.len() - 1);
             }
         }
@@ -179,9 +178,9 @@ impl TimeIndex {
     pub fn find(
         &self,
         rows: &HashedRows,
-        bounds: Bounds,
-        retention: Retention,
-        cursor: &mut Cursor,
+        bounds: TimeBounds,
+        retention: RowRetention,
+        cursor: &mut IndexCursor,
     ) -> (Vec<u32>, Vec<u64>) {
         let mut positions = Vec::new();
         let mut ids = Vec::new();
@@ -198,7 +197,7 @@ impl TimeIndex {
                 stops
             });
             if rest.is_some_and(|(time_ms, _)| time_ms <= last_ms) {
-                *cursor = Cursor { row, entry: rest };
+                *cursor = IndexCursor { row, entry: rest };
                 return (positions, ids);
             }
         }
@@ -224,7 +223,7 @@ impl TimeIndex {
     }
 
     pub fn bytes(&self) -> usize {
-        let keys = self.slots.allocation_size() + self.keys.capacity() * size_of::<(u64, Entries)>();
+        let keys = self.slots.allocation_size() + self.keys.capacity() * size_of::<(u64, RowsByTime)>();
         keys + (self.entries - self.keys.len()) * ENTRY_BYTES
     }
 

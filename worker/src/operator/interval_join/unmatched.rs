@@ -37,7 +37,7 @@ const MATCHED: u64 = 0;
 /// `recorded` is cleared by a spill, or when it has this many entries more than twice the side's rows.
 const RECORDED_SLACK: usize = 256;
 
-pub(super) struct Unmatched {
+pub(super) struct UnmatchedRows {
     /// The input's columns and the number.
     pub schema: SchemaRef,
     waiting: EventTimeBuffer,
@@ -51,7 +51,7 @@ pub(super) struct Unmatched {
     expired: VecDeque<RecordBatch>,
 }
 
-impl Unmatched {
+impl UnmatchedRows {
     pub fn new(input: &SchemaRef, order: &Order, side: u16, key_groups: u16) -> Result<Self> {
         let number = Field::new("number", DataType::UInt64, false);
         let fields: Vec<_> = input.fields().iter().cloned().chain([Arc::new(number.clone())]).collect();

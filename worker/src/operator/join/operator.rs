@@ -91,14 +91,14 @@ pub struct Join {
     pub(super) key_groups: u16,
     own_key_groups: Range<KeyGroup>,
     /// The batch whose output is not complete.
-    probe: Option<Probe>,
+    probe: Option<ProbeBatch>,
     /// The parts of the input batch that follow it, last first, each with its side.
     waiting: Vec<(usize, RecordBatch)>,
     pub(super) memory: MemoryReservation,
 }
 
 /// A batch that is being joined, and how far its output has come.
-struct Probe {
+struct ProbeBatch {
     side: usize,
     incoming: Incoming,
     keys: Vec<usize>,
@@ -228,7 +228,7 @@ impl Join {
             return Ok(());
         }
         self.touched.take();
-        let Probe { side, incoming, keys, matches, .. } = probe;
+        let ProbeBatch { side, incoming, keys, matches, .. } = probe;
         if !keys.is_empty() {
             let match_counts: &[i64] = if self.counts_matches() { &matches.incoming } else { &[] };
             self.sides[side].apply(&incoming, &keys, match_counts)?;
@@ -251,7 +251,7 @@ impl Join {
         side: usize,
         batch: &RecordBatch,
         next: Option<&mut Next<'_>>,
-    ) -> Result<Option<Probe>> {
+    ) -> Result<Option<ProbeBatch>> {
         let incoming = self.sides[side].incoming(batch, self.nulls_equal)?;
         let rows = incoming.rows.num_rows();
         let known = self.keys.count();
@@ -275,7 +275,7 @@ impl Join {
         let singles = self.singles_by_key(1 - side, &signs, -1);
         let next_pair = (if needs_pairs { 0 } else { rows }, None);
         let matches = MatchCounts { incoming: vec![0; rows], before: Vec::new() };
-        Ok(Some(Probe { side, incoming, keys, signs, singles, next_pair, is_paired: false, matches }))
+        Ok(Some(ProbeBatch { side, incoming, keys, signs, singles, next_pair, is_paired: false, matches }))
     }
 
     /// Rebuilds the key table if many keys have no rows.
@@ -308,7 +308,7 @@ impl Join {
     }
 
     /// Returns the next candidate pairs, as many as fit into a batch.
-    fn next_pairs(&self, probe: &mut Probe) -> CandidatePairs {
+    fn next_pairs(&self, probe: &mut ProbeBatch) -> CandidatePairs {
         let other = &self.sides[1 - probe.side];
         let mut pairs = CandidatePairs::with_capacity(probe.keys.len().min(BATCH_ROWS));
         let (first_row, mut first_stored) = probe.next_pair;
@@ -407,7 +407,7 @@ impl Join {
     }
 
     /// Emits the incoming single rows, and starts on the stored rows whose output the batch changes.
-    fn emit_singles_after_pairs(&self, probe: &mut Probe, next: &mut Next<'_>) -> Result<()> {
+    fn emit_singles_after_pairs(&self, probe: &mut ProbeBatch, next: &mut Next<'_>) -> Result<()> {
         let side = probe.side;
         let other = &self.sides[1 - side];
         if self.filter.is_none() {
@@ -498,7 +498,7 @@ impl Join {
     }
 
     /// Emits or retracts a batch of the stored rows that gained their first match or lost their last.
-    fn emit_next_singles(&self, probe: &mut Probe, next: Option<&mut Next<'_>>) -> Result<()> {
+    fn emit_next_singles(&self, probe: &mut ProbeBatch, next: Option<&mut Next<'_>>) -> Result<()> {
         let count = probe.singles.len().min(BATCH_ROWS);
         let (rows, weights): (Vec<u32>, Vec<i64>) = probe.singles.drain(..count).unzip();
         let Some(next) = next.filter(|_| count > 0) else { return Ok(()) };

@@ -209,7 +209,9 @@ impl LookupJoinByKey {
 
     fn on_response(&mut self, response: LookupResponse) -> Result<()> {
         self.in_flight -= 1;
-        let is_requester = |entry: &QueuedInput| matches!(entry, QueuedInput::Rows(rows) if rows.stage == Stage::Requested(response.number));
+        let stage = Stage::Requested(response.number);
+        let is_requester =
+            |entry: &QueuedInput| matches!(entry, QueuedInput::Rows(rows) if rows.stage == stage);
         let at = self.queue.iter().position(is_requester);
         let mut rows_by_key = self.group_by_key(response.rows?)?;
         let Some((at, QueuedInput::Rows(waiting))) = at.and_then(|at| Some((at, self.queue.get_mut(at)?)))

@@ -70,7 +70,10 @@ impl LookupPlan {
         pairs: &LookupMatches,
         table: &RecordBatch,
     ) -> Result<RecordBatch> {
-        let (mut input_rows, mut found, mut counts, mut first) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        let mut input_rows = Vec::new();
+        let mut found = Vec::new();
+        let mut counts = Vec::new();
+        let mut first = 0;
         for (row, weight) in (0..).zip(weights) {
             let end = first + pairs.input_rows[first..].iter().take_while(|other| **other == row).count();
             let matches = if *weight > 0 { &pairs.found[first..end] } else { &[] };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use thalweg_connector_core::throughput::Throughput;
 use tokio::time::Instant;
 
-/// So many rows may always wait.
+/// The limit never falls below this, however slow the lookups are.
 const ROWS_MIN: usize = 100;
 
 /// Admits the rows that leave in the time of four batches, or of four of the quickest lookups if that is longer.

@@ -97,7 +97,8 @@ impl PendingBatch {
         unknown.map(|(position, _)| position as u32).collect()
     }
 
-    /// Removes as many rows as fill a batch of output. Returns them, their matches, and the table rows that those index.
+    /// Removes as many rows as fill a batch of output. Returns them, their matches, and the table rows that
+    /// those index.
     pub fn take_matches(&mut self) -> (RecordBatch, LookupMatches, Vec<&OwnedRow>) {
         let mut table: Vec<&OwnedRow> = Vec::new();
         let mut ranges = vec![None; self.lookups.len()];

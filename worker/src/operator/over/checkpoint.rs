@@ -21,13 +21,12 @@ use crate::state::{Snapshot, StateChunk, check_schema, state_log::StateLog};
 const ROW_BYTES: usize = 64;
 
 /// The changes in memory that checkpoints have stored.
-pub struct Logs {
+pub struct OverStateLogs {
     frames: StateLog,
     states: StateLog,
 }
 
-impl Logs {
-    /// Returns the memory used, in bytes.
+impl OverStateLogs {
     pub fn bytes(&self) -> usize {
         self.frames.bytes() + self.states.bytes()
     }
@@ -43,7 +42,9 @@ impl Over {
         let is_full = self.logs.is_none();
         // Released chunks would be restored before the older state on disk.
         let new_log = if self.has_spilled() { StateLog::new } else { StateLog::outside };
-        let logs = self.logs.get_or_insert_with(|| Logs { frames: new_log(FRAMES), states: new_log(STATES) });
+        let logs = self
+            .logs
+            .get_or_insert_with(|| OverStateLogs { frames: new_log(FRAMES), states: new_log(STATES) });
         let key_columns = self.shape.keys.len();
         if self.state_schema.fields().len() > key_columns {
             let keys =

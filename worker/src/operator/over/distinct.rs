@@ -16,31 +16,31 @@ use smallvec::SmallVec;
 use super::running::{Running, Slide};
 
 /// A value in Arrow's row format.
-type Value = SmallVec<[u8; 16]>;
+type EncodedValue = SmallVec<[u8; 16]>;
 
 /// What a value takes in a hash table of average load.
 const ENTRY_BYTES: usize = 48;
 
 /// The values in each key's frame.
-pub struct Distinct {
+pub struct RunningDistinct {
     plain: Box<dyn Running>,
     argument: DataType,
     /// The element of the list that is the function's state.
     item: FieldRef,
     converter: RowConverter,
-    keys: Vec<Values>,
+    keys: Vec<FrameValues>,
     has_checkpoints: bool,
     bytes: usize,
 }
 
 #[derive(Default)]
-struct Values {
-    copies: foldhash::HashMap<Value, usize>,
+struct FrameValues {
+    copies: foldhash::HashMap<EncodedValue, usize>,
     /// The values that the last checkpoint lacks.
-    unlogged: Vec<Value>,
+    unlogged: Vec<EncodedValue>,
 }
 
-impl Distinct {
+impl RunningDistinct {
     /// Wraps a function that skips NULLs.
     pub fn new(plain: Box<dyn Running>, argument: DataType, item: FieldRef) -> Result<Self> {
         let converter = RowConverter::new(vec![SortField::new(argument.clone())])?;
@@ -54,8 +54,8 @@ impl Distinct {
             *copies += 1;
             return false;
         }
-        values.copies.insert(Value::from_slice(value), 1);
-        values.unlogged.extend(self.has_checkpoints.then(|| Value::from_slice(value)));
+        values.copies.insert(EncodedValue::from_slice(value), 1);
+        values.unlogged.extend(self.has_checkpoints.then(|| EncodedValue::from_slice(value)));
         self.bytes += ENTRY_BYTES + value.len();
         true
     }
@@ -93,10 +93,10 @@ impl Distinct {
     }
 }
 
-impl Running for Distinct {
+impl Running for RunningDistinct {
     fn resize(&mut self, keys: usize) {
         self.plain.resize(keys);
-        self.keys.resize_with(keys, Values::default);
+        self.keys.resize_with(keys, FrameValues::default);
         if keys == 0 {
             self.bytes = 0;
             self.has_checkpoints = false;

@@ -35,21 +35,21 @@ pub struct Function {
     pub aggregate: Arc<AggregateFunctionExpr>,
     pub frame: Frame,
     /// Set for a rank, whose aggregate is `COUNT(1)`.
-    pub ranking: Option<Ranking>,
+    pub ranking: Option<RankFunction>,
     /// The sort keys after the time, which all functions of an operator share.
     pub tie_breakers: Vec<PhysicalSortExpr>,
 }
 
 /// How a rank follows from a running count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ranking {
+pub enum RankFunction {
     /// The count at the row's first peer.
     Rank,
     /// The count of first peers.
     DenseRank,
 }
 
-impl Ranking {
+impl RankFunction {
     fn of(expr: &Arc<dyn WindowExpr>) -> Option<Self> {
         match window_function(expr)?.fun().name() {
             "rank" => Some(Self::Rank),
@@ -147,7 +147,7 @@ impl Function {
     /// Converts a window expression. Fails unless it is a rank, or an aggregate with a supported frame.
     pub fn of(expr: &Arc<dyn WindowExpr>) -> Result<Self> {
         let tie_breakers = expr.order_by().iter().skip(1).cloned().collect();
-        let ranking = Ranking::of(expr);
+        let ranking = RankFunction::of(expr);
         if ranking.is_some() {
             let count = AggregateExprBuilder::new(count_udaf(), vec![lit(1_i64)]).alias(expr.name());
             let aggregate = Arc::new(count.schema(Arc::new(Schema::empty())).build()?);

@@ -24,13 +24,13 @@ pub struct FrameRows {
     /// Index of the time column.
     time: usize,
     /// Indexed by row id.
-    links: Vec<Link>,
+    links: Vec<RowLink>,
     /// For each row, whether it is also on disk.
     is_flushed: Vec<bool>,
     /// The last row of each key.
     lasts: Vec<u32>,
     /// Each bounded frame, with its start for each key.
-    frames: Vec<(Frame, Vec<Start>)>,
+    frames: Vec<(Frame, Vec<FrameStart>)>,
     /// The number of leading rows that the last checkpoint covers.
     logged: usize,
     /// The number of stored rows at which a compaction is due.
@@ -38,7 +38,7 @@ pub struct FrameRows {
 }
 
 #[derive(Clone, Copy)]
-struct Link {
+struct RowLink {
     time_ms: i64,
     key: u32,
     next: u32,
@@ -46,7 +46,7 @@ struct Link {
 
 /// The first row of a frame, and the number of rows from there on.
 #[derive(Clone, Copy, Default)]
-struct Start {
+struct FrameStart {
     /// A copy, which saves a cache miss for each row.
     time_ms: i64,
     row: u32,
@@ -78,10 +78,9 @@ impl FrameRows {
         }
     }
 
-    /// Sets the number of keys.
     pub fn resize(&mut self, keys: usize) {
         self.lasts.resize(keys, NO_ROW);
-        self.frames.iter_mut().for_each(|(_, starts)| starts.resize(keys, Start::default()));
+        self.frames.iter_mut().for_each(|(_, starts)| starts.resize(keys, FrameStart::default()));
     }
 
     /// Appends each row to its key, and returns what that pushes out of each bounded frame. `is_flushed`
@@ -95,7 +94,7 @@ impl FrameRows {
             if let Some(last) = self.links.get_mut(last as usize) {
                 last.next = row;
             }
-            self.links.push(Link { time_ms: *time_ms, key: *key as u32, next: NO_ROW });
+            self.links.push(RowLink { time_ms: *time_ms, key: *key as u32, next: NO_ROW });
         }
         self.is_flushed.resize(self.links.len(), is_flushed);
         (0..self.frames.len()).map(|index| self.slide(index, first, rows)).collect()
@@ -111,14 +110,14 @@ impl FrameRows {
         for (row, link) in (first as u32..).zip(&self.links[first..]) {
             let start = &mut starts[link.key as usize];
             if start.rows == 0 {
-                *start = Start { time_ms: link.time_ms, row, rows: 0 };
+                *start = FrameStart { time_ms: link.time_ms, row, rows: 0 };
             }
             while start.rows > 0
                 && !frame.reaches(start.rows as usize, link.time_ms.saturating_sub(start.time_ms))
             {
                 dropped.push(start.row);
                 let row = self.links[start.row as usize].next;
-                *start = Start { time_ms: self.links[row as usize].time_ms, row, rows: start.rows - 1 };
+                *start = FrameStart { time_ms: self.links[row as usize].time_ms, row, rows: start.rows - 1 };
             }
             start.rows += 1;
             offsets.push(dropped.len());
@@ -205,8 +204,8 @@ impl FrameRows {
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        let key_bytes = size_of::<u32>() + self.frames.len() * size_of::<Start>();
-        self.store.bytes() + self.count() * (size_of::<Link>() + 1) + self.lasts.capacity() * key_bytes
+        let key_bytes = size_of::<u32>() + self.frames.len() * size_of::<FrameStart>();
+        self.store.bytes() + self.count() * (size_of::<RowLink>() + 1) + self.lasts.capacity() * key_bytes
     }
 
     /// Gathers rows, without the strings of other rows.

@@ -10,8 +10,8 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
 
 use super::{
-    checkpoint::Logs, entries::entry_schema, frame::Function, partitions::Partitions, spill::SpilledFrames,
-    tie_breakers::TieBreakers,
+    checkpoint::OverStateLogs, entries::entry_schema, frame::Function, partitions::Partitions,
+    spill::SpilledFrames, tie_breakers::TieBreakers,
 };
 use crate::{
     late_rows::LateRows,
@@ -40,7 +40,7 @@ pub struct Over {
     pub(super) entry_schema: SchemaRef,
     tie_breakers: TieBreakers,
     /// `None` if the next checkpoint must store all that is only in memory.
-    pub(super) logs: Option<Logs>,
+    pub(super) logs: Option<OverStateLogs>,
     /// Rows that wait for the watermark.
     pub(super) held: EventTimeBuffer,
     pub(super) partitions: Partitions,

@@ -15,8 +15,8 @@ use datafusion::error::Result;
 use thalweg_plan::functions::aggregate::SAFE_PRECISION;
 
 use super::{
-    distinct::Distinct,
-    frame::{Frame, Function, Ranking},
+    distinct::RunningDistinct,
+    frame::{Frame, Function, RankFunction},
     frame_rows::{Dropped, FrameRows, PART_ROWS},
     picks::{Pick, Picks},
     running::{Accumulators, Running, Slide},
@@ -42,7 +42,7 @@ pub struct Partitions {
 
 struct Call {
     frame: Frame,
-    ranking: Option<Ranking>,
+    ranking: Option<RankFunction>,
     arguments: Range<usize>,
     state_columns: usize,
     running: Box<dyn Running>,
@@ -102,13 +102,13 @@ impl Partitions {
             let dropped = call.dropped(&dropped).unwrap_or((&no_rows, &[]));
             let slide = call.slide(rows, keys, dropped);
             columns.push(match (call.ranking.zip(firsts.as_ref()), call.frame, lasts.as_ref()) {
-                (Some((Ranking::DenseRank, firsts)), ..) => {
+                (Some((RankFunction::DenseRank, firsts)), ..) => {
                     let counted =
                         (0..).zip(firsts.values()).map(|(row, first)| (*first == row).then_some(true));
                     let counted: ArrayRef = Arc::new(counted.collect::<BooleanArray>());
                     call.running.slide(&Slide { added: &[counted], ..slide })?
                 }
-                (Some((Ranking::Rank, peers)), ..) | (None, Frame::Range(_), Some(peers)) => {
+                (Some((RankFunction::Rank, peers)), ..) | (None, Frame::Range(_), Some(peers)) => {
                     take(&call.running.slide(&slide)?, peers, None)?
                 }
                 _ => call.running.slide(&slide)?,
@@ -234,7 +234,7 @@ fn running(function: &Function, arguments: &[FieldRef]) -> Result<Box<dyn Runnin
         }
     {
         let plain = without_distinct(function, arguments)?;
-        return Ok(Box::new(Distinct::new(plain, argument.data_type().clone(), Arc::clone(item))?));
+        return Ok(Box::new(RunningDistinct::new(plain, argument.data_type().clone(), Arc::clone(item))?));
     }
     Ok(Box::new(Accumulators::new(function)))
 }

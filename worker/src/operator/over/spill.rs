@@ -13,7 +13,7 @@ use datafusion::{
 
 use super::{
     Frame, Over,
-    checkpoint::Logs,
+    checkpoint::OverStateLogs,
     operator::{ENTRIES, FRAMES},
 };
 use crate::{
@@ -35,12 +35,12 @@ const ENTRIES_MIN: usize = 64;
 
 /// The state on disk.
 pub struct SpilledFrames {
-    store: Store,
+    store: SpillStore,
     disk: LocalDisk,
     pub delay: SpillDelay,
 }
 
-enum Store {
+enum SpillStore {
     /// All frames are bounded `RANGE` frames of at most `length_ms`, so a spill's rows expire together.
     Runs { rows: KeyedRuns, length_ms: i64 },
     /// Keys never expire.
@@ -50,7 +50,7 @@ enum Store {
 impl SpilledFrames {
     /// Drops the runs (one per spill) that no frame of a row at or after `time_ms` can reach.
     pub fn prune(&mut self, time_ms: i64) {
-        if let Store::Runs { rows, length_ms } = &mut self.store {
+        if let SpillStore::Runs { rows, length_ms } = &mut self.store {
             rows.forget_until(time_ms.saturating_sub(*length_ms).saturating_sub(1));
         }
     }
@@ -58,8 +58,8 @@ impl SpilledFrames {
     /// Adds the state to `snapshot` without reading it.
     pub fn snapshot(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         match &mut self.store {
-            Store::Runs { rows, .. } => rows.snapshot(snapshot),
-            Store::Entries(entries) => entries.snapshot(snapshot)?,
+            SpillStore::Runs { rows, .. } => rows.snapshot(snapshot),
+            SpillStore::Entries(entries) => entries.snapshot(snapshot)?,
         }
         Ok(())
     }
@@ -78,10 +78,10 @@ impl Over {
                     keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
                 let order = Order { time: key_columns, keys: keys.collect() };
                 let rows = KeyedRuns::create(disk, order, &self.kept_schema, FRAMES, self.key_groups)?;
-                rows.map(|rows| Store::Runs { rows, length_ms })
+                rows.map(|rows| SpillStore::Runs { rows, length_ms })
             }
             None => EvictedEntries::create(disk, &self.entry_schema, key_columns, ENTRIES, self.key_groups)
-                .map(Store::Entries),
+                .map(SpillStore::Entries),
         };
         self.spilled =
             store.map(|store| SpilledFrames { store, disk: disk.clone(), delay: SpillDelay::default() });
@@ -90,15 +90,15 @@ impl Over {
 
     pub(super) fn has_spilled(&self) -> bool {
         self.spilled.as_ref().is_some_and(|spilled| match &spilled.store {
-            Store::Runs { rows, .. } => !rows.is_empty(),
-            Store::Entries(entries) => !entries.is_empty(),
+            SpillStore::Runs { rows, .. } => !rows.is_empty(),
+            SpillStore::Entries(entries) => !entries.is_empty(),
         })
     }
 
     pub(super) fn evicted_entries(&mut self) -> Option<&mut EvictedEntries> {
         match &mut self.spilled.as_mut()?.store {
-            Store::Runs { .. } => None,
-            Store::Entries(entries) => Some(entries),
+            SpillStore::Runs { .. } => None,
+            SpillStore::Entries(entries) => Some(entries),
         }
     }
 
@@ -122,7 +122,7 @@ impl Over {
             false => usize::MAX,
         };
         match &mut spilled.store {
-            Store::Runs { rows: runs, length_ms } => {
+            SpillStore::Runs { rows: runs, length_ms } => {
                 let first_ms = times(rows.column(keys.len()))?.value(0);
                 let in_frames = first_ms.saturating_sub(*length_ms)..=i64::MAX;
                 let Some(found) = runs.find(&keys, &in_frames, bytes_max)? else { return Ok(false) };
@@ -131,7 +131,7 @@ impl Over {
                     spilled.delay.count_loaded(self.partitions.rows.rows_of(numbers[*row as usize]).count());
                 }
             }
-            Store::Entries(entries) => {
+            SpillStore::Entries(entries) => {
                 if missing.len() > ENTRIES_MIN && missing.len() * entries.entry_bytes() > bytes_max {
                     return Ok(false);
                 }
@@ -149,7 +149,7 @@ impl Over {
 
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
-        let mut bytes = self.partitions.bytes() + self.logs.as_ref().map_or(0, Logs::bytes);
+        let mut bytes = self.partitions.bytes() + self.logs.as_ref().map_or(0, OverStateLogs::bytes);
         if let Some(SpilledFrames { disk, delay, .. }) = &mut self.spilled
             && !disk.takes(&self.memory, bytes, 0)
             && !delay.takes(disk, &self.memory, bytes)
@@ -163,7 +163,7 @@ impl Over {
     /// Spills and evicts all keys.
     pub(super) fn spill_keys(&mut self) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        if let Store::Runs { rows, .. } = &mut spilled.store {
+        if let SpillStore::Runs { rows, .. } = &mut spilled.store {
             rows.spill(&self.partitions.rows.take_unflushed(true)?)?;
         } else {
             let keys = self.partitions.rows.keys();

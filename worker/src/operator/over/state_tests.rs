@@ -15,7 +15,7 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::functions::aggregate::FrameValue;
 
-use super::{Frame, Function, Over, Shape, frame::Ranking};
+use super::{Frame, Function, Over, Shape, frame::RankFunction};
 use crate::{
     evaluate::times::times,
     operator::{
@@ -70,8 +70,8 @@ fn over(count: usize) -> WithWatermarks {
         (call(sum_udaf()).distinct(), Frame::Range(Some(9)), None),
         (call(count_udaf()).distinct(), Frame::Rows(Some(3)), None),
         (call(count_udaf()).distinct(), Frame::Range(None), None),
-        (call(count_udaf()), Frame::Rows(None), Some(Ranking::Rank)),
-        (call(count_udaf()), Frame::Rows(None), Some(Ranking::DenseRank)),
+        (call(count_udaf()), Frame::Rows(None), Some(RankFunction::Rank)),
+        (call(count_udaf()), Frame::Rows(None), Some(RankFunction::DenseRank)),
         (lag, Frame::Rows(None), None),
     ];
     let functions = calls.into_iter().take(count).map(|(call, frame, ranking)| {

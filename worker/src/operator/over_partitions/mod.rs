@@ -17,5 +17,5 @@ mod tests;
 mod settled_tests;
 
 pub use operator::{OverPartitions, Shape};
-pub use reach::Reach;
+pub use reach::FrameReach;
 pub use settled::{SettledOver, SettledShape};

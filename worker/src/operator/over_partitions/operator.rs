@@ -18,8 +18,8 @@ use thalweg_plan::{stream::changelog::without_weight, tree::Tree as _};
 
 use super::{
     partitions::{BatchRow, Partitions, sorted_rows},
-    reach::{Reach, Span},
-    state::State,
+    reach::{FrameReach, RecomputedRange},
+    state::PartitionStore,
 };
 use crate::{
     evaluate::sort_order::is_newest_first,
@@ -35,8 +35,8 @@ use crate::{
 pub struct Shape {
     /// The window plan, which is run on the rows around a batch's changes.
     pub functions: SubPlan,
-    /// Which rows those are.
-    pub reach: Reach,
+    /// Which rows a changed row affects.
+    pub reach: FrameReach,
     /// The `PARTITION BY` expressions.
     pub keys: Vec<Arc<dyn PhysicalExpr>>,
     pub input: SchemaRef,
@@ -52,14 +52,14 @@ pub struct OverPartitions {
     /// The input schema without the weight column.
     input: SchemaRef,
     output: SchemaRef,
-    reach: Reach,
-    state: State,
+    reach: FrameReach,
+    state: PartitionStore,
     memory: MemoryReservation,
 }
 
 /// The rows that are recomputed for a batch.
 #[derive(Default)]
-struct Selection<'a> {
+struct RecomputedRows<'a> {
     /// The stored rows whose results may change.
     affected: Vec<u32>,
     /// The stored rows that the plan reads.
@@ -88,7 +88,7 @@ impl OverPartitions {
             reverses_ties,
             functions: shape.functions,
             reach: shape.reach,
-            state: State::new(partitions, 0, Arc::clone(&shape.output), key_groups),
+            state: PartitionStore::new(partitions, 0, Arc::clone(&shape.output), key_groups),
             input,
             output: shape.output,
             memory,
@@ -107,7 +107,7 @@ impl OverPartitions {
         let sort_keys = self.state.partitions.sort_keys_of(&rows)?;
         let sorted = sorted_rows(&ids, sort_keys.as_ref());
         let input_hashes = hashes(rows.columns(), rows.num_rows())?;
-        let mut selection = Selection::default();
+        let mut selection = RecomputedRows::default();
         for own in sorted.chunk_by(|left, right| left.partition == right.partition) {
             self.select(own, &input_hashes, &weights, &mut selection);
             self.state.partitions.all[own[0].partition].matches_results = true;
@@ -132,7 +132,7 @@ impl OverPartitions {
         changes: &'a [BatchRow<'a>],
         input_hashes: &[u64],
         weights: &Weights,
-        selection: &mut Selection<'a>,
+        selection: &mut RecomputedRows<'a>,
     ) {
         let partitions = &self.state.partitions;
         let id = changes[0].partition;
@@ -140,7 +140,7 @@ impl OverPartitions {
         let hash = |row: &u32| partitions.hashes(*row).input;
         let mut spans = Vec::new();
         if !partitions.all[id].matches_results {
-            spans.push(Span { affected: 0..list.len(), read: 0..list.len() });
+            spans.push(RecomputedRange { affected: 0..list.len(), read: 0..list.len() });
         }
         // Retractions can cancel stored rows or insertions in this batch.
         let mut retractions: HashMap<u64, i64> = HashMap::new();
@@ -175,7 +175,7 @@ impl OverPartitions {
             }
         }
         selection.starts.insert(id, spans[0].read.start);
-        for Span { affected, read } in spans {
+        for RecomputedRange { affected, read } in spans {
             let around = list[read.start..affected.start].iter().chain(&list[affected.end..read.end]);
             selection.unaffected.extend(around.map(hash));
             selection.affected.extend(&list[affected]);
@@ -187,7 +187,7 @@ impl OverPartitions {
     fn compute(
         &self,
         rows: &RecordBatch,
-        Selection { kept, added, .. }: &Selection<'_>,
+        RecomputedRows { kept, added, .. }: &RecomputedRows<'_>,
     ) -> Result<RecordBatch> {
         let schema = self.state.partitions.schema();
         if kept.is_empty() && added.is_empty() {
@@ -208,7 +208,11 @@ impl OverPartitions {
     }
 
     /// Adds the ranks of the rows that the plan has not read.
-    fn continue_ranks(&mut self, computed: RecordBatch, selection: &Selection<'_>) -> Result<RecordBatch> {
+    fn continue_ranks(
+        &mut self,
+        computed: RecordBatch,
+        selection: &RecomputedRows<'_>,
+    ) -> Result<RecordBatch> {
         if self.reach.ranks.is_empty() {
             return Ok(computed);
         }
@@ -232,7 +236,7 @@ impl OverPartitions {
     }
 
     /// Diffs the rows emitted so far against the recomputed rows. Returns retractions and insertions.
-    fn changes(&self, selection: &Selection<'_>, current: &RecordBatch) -> Result<[RecordBatch; 2]> {
+    fn changes(&self, selection: &RecomputedRows<'_>, current: &RecordBatch) -> Result<[RecordBatch; 2]> {
         let mut out: HashMap<u64, Vec<u32>> = HashMap::new();
         for row in &selection.affected {
             out.entry(self.state.partitions.hashes(*row).whole).or_default().push(*row);

@@ -26,7 +26,7 @@ const COMPACTION_SLACK: usize = 16 << 10;
 /// Rows grouped by partition key, possibly with function results after their input columns.
 pub struct Partitions {
     /// Indexed by partition id.
-    pub all: Vec<Partition>,
+    pub all: Vec<PartitionRows>,
     pub key_fields: Vec<Field>,
     keys: Vec<Arc<dyn PhysicalExpr>>,
     converter: Option<RowConverter>,
@@ -48,7 +48,7 @@ pub struct Partitions {
 
 /// The rows of one key.
 #[derive(Default)]
-pub struct Partition {
+pub struct PartitionRows {
     list: Vec<u32>,
     is_on_disk: bool,
     /// Whether the stored results are known to have been computed with ties in the order of `list`. A
@@ -56,7 +56,7 @@ pub struct Partition {
     pub matches_results: bool,
 }
 
-impl Partition {
+impl PartitionRows {
     /// Returns whether it has no rows, and was not loaded from disk.
     pub fn is_unused(&self) -> bool {
         self.list.is_empty() && !self.is_on_disk
@@ -135,7 +135,7 @@ impl Partitions {
 
     fn intern_keys(&mut self, keys: &[ArrayRef], count: usize) -> Result<Vec<usize>> {
         let Some(converter) = &self.converter else {
-            self.all.resize_with(1, Partition::default);
+            self.all.resize_with(1, PartitionRows::default);
             return Ok(vec![0; count]);
         };
         let converted = converter.convert_columns(keys)?;
@@ -146,7 +146,7 @@ impl Partitions {
                 None => {
                     self.key_bytes += key.data().len();
                     self.numbers.insert(key.data().into(), self.all.len());
-                    self.all.push(Partition::default());
+                    self.all.push(PartitionRows::default());
                     self.all.len() - 1
                 }
             };
@@ -183,7 +183,6 @@ impl Partitions {
         start..start + list[start..].partition_point(|row| self.sort_key(*row) == sort_key)
     }
 
-    /// Returns the schema of the rows.
     pub fn schema(&self) -> &SchemaRef {
         self.rows.schema()
     }
@@ -273,7 +272,7 @@ impl Partitions {
     pub fn reset(&mut self, keys: &[ArrayRef], is_on_disk: bool) -> Result<()> {
         for id in self.intern_keys(keys, keys.first().map_or(0, |column| column.len()))? {
             self.live -= self.all[id].list.len();
-            self.all[id] = Partition { is_on_disk, ..Partition::default() };
+            self.all[id] = PartitionRows { is_on_disk, ..PartitionRows::default() };
         }
         Ok(())
     }
@@ -294,7 +293,6 @@ impl Partitions {
         keys.iter().zip(&self.key_fields).map(|(key, field)| Ok(cast(key, field.data_type())?)).collect()
     }
 
-    /// Removes all partitions.
     pub fn clear(&mut self) -> Result<()> {
         self.all = Vec::new();
         self.numbers = Default::default();
@@ -361,7 +359,7 @@ impl Partitions {
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let keys = self.key_bytes + self.numbers.len() * size_of::<(Box<[u8]>, usize)>();
-        let lists = self.all.len() * size_of::<Partition>() + self.live * size_of::<u32>();
+        let lists = self.all.len() * size_of::<PartitionRows>() + self.live * size_of::<u32>();
         let sort_keys = self.sort_keys.as_ref().map_or(0, Rows::size);
         self.rows.bytes() + sort_keys + keys + lists + self.hashes.capacity() * size_of::<Hashes>()
     }

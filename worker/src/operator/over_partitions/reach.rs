@@ -23,7 +23,7 @@ const UNBOUNDED: usize = usize::MAX;
 /// How many rows the functions read around a row and its peers. The default has no order, so that a whole
 /// partition is one group of peers.
 #[derive(Default)]
-pub struct Reach {
+pub struct FrameReach {
     order: Vec<PhysicalSortExpr>,
     preceding: usize,
     following: usize,
@@ -32,14 +32,14 @@ pub struct Reach {
 }
 
 /// Positions in a partition. Neither range splits a group of peers.
-pub struct Span {
+pub struct RecomputedRange {
     /// The rows whose results may change.
     pub affected: Range<usize>,
     /// Those rows and the rows that their functions read.
     pub read: Range<usize>,
 }
 
-impl Reach {
+impl FrameReach {
     /// Analyses a window plan that is not lowered. Returns `None` if whole partitions must be recomputed.
     pub fn of(plan: &Arc<dyn ExecutionPlan>, key_columns: usize, input: &Schema) -> Option<Self> {
         let calls = window_exprs(plan)?;
@@ -77,7 +77,13 @@ impl Reach {
     }
 
     /// Adds a change among the rows `peers` of `list` to `spans`. Changes must be added in sort order.
-    pub(super) fn add(&self, spans: &mut Vec<Span>, rows: &Partitions, list: &[u32], peers: &Range<usize>) {
+    pub(super) fn add(
+        &self,
+        spans: &mut Vec<RecomputedRange>,
+        rows: &Partitions,
+        list: &[u32],
+        peers: &Range<usize>,
+    ) {
         let widen = |range: &Range<usize>, before: usize, after: usize| {
             let start = range.start.saturating_sub(before);
             let end = range.end.saturating_add(after).min(list.len());
@@ -98,7 +104,7 @@ impl Reach {
                 last.affected.end = affected.end;
                 last.read.end = read.end;
             }
-            _ => spans.push(Span { affected, read }),
+            _ => spans.push(RecomputedRange { affected, read }),
         }
     }
 }

@@ -10,7 +10,7 @@ use arrow::{
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
 
-use super::{partitions::Partitions, state::State};
+use super::{partitions::Partitions, state::PartitionStore};
 use crate::{
     evaluate::{sort_order::SortOrder, times::sorted_by_time},
     late_rows::LateRows,
@@ -50,7 +50,7 @@ pub struct SettledOver {
     input: SchemaRef,
     held: EventTimeBuffer,
     /// The history: the last `history` emitted rows of each partition.
-    kept: State,
+    kept: PartitionStore,
     progress: Progress,
     /// Rows up to this position, ordered by time and then by key hash, have been emitted.
     settled: SortPosition,
@@ -72,7 +72,7 @@ impl SettledOver {
             time,
             history,
             held: EventTimeBuffer::new(time, keys, HELD, key_groups),
-            kept: State::new(kept, HISTORY, Arc::clone(&input), key_groups),
+            kept: PartitionStore::new(kept, HISTORY, Arc::clone(&input), key_groups),
             input,
             progress: Progress::default(),
             settled: SortPosition::end_of(i64::MIN),

@@ -30,7 +30,7 @@ const ENTRIES: u16 = 2;
 const LOAD_DIVISOR: usize = 4;
 
 /// The partitions in memory and on disk.
-pub struct State {
+pub struct PartitionStore {
     pub partitions: Partitions,
     log: StateLog,
     log_schema: SchemaRef,
@@ -42,7 +42,7 @@ pub struct State {
     key_groups: u16,
 }
 
-impl State {
+impl PartitionStore {
     /// Creates state whose changes have `log_schema` and are stored in the state table `table`.
     pub fn new(partitions: Partitions, table: u16, log_schema: SchemaRef, key_groups: u16) -> Self {
         let columns = partitions.schema().fields().iter().enumerate();
@@ -70,7 +70,6 @@ impl State {
         self.evicted = entries.map(|entries| (entries, disk.clone()));
     }
 
-    /// Returns whether spilling is enabled.
     pub fn can_spill(&self) -> bool {
         self.evicted.is_some()
     }

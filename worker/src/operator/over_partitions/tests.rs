@@ -39,7 +39,7 @@ use thalweg_plan::{
     stream::changelog::{with_weight, without_weight},
 };
 
-use super::{OverPartitions, Reach, Shape};
+use super::{FrameReach, OverPartitions, Shape};
 use crate::{
     operator::{
         sub_plan::SubPlan,
@@ -55,10 +55,10 @@ use crate::{
     state::local_disk::LocalDisk,
 };
 
-type Call = (WindowFunctionDefinition, Vec<Expr>);
+type WindowCall = (WindowFunctionDefinition, Vec<Expr>);
 
 /// `calls OVER (PARTITION BY k ORDER BY v ROWS BETWEEN 1 PRECEDING AND CURRENT ROW)`
-fn shape(calls: &[Call], input: &SchemaRef) -> Shape {
+fn shape(calls: &[WindowCall], input: &SchemaRef) -> Shape {
     let rows = without_weight(input);
     let context = SessionContext::new();
     let columns = DFSchema::try_from(Arc::clone(&rows)).unwrap();
@@ -91,7 +91,7 @@ fn shape(calls: &[Call], input: &SchemaRef) -> Shape {
         Arc::new(WindowAggExec::try_new(exprs, Arc::new(sorted), false).unwrap());
     Shape {
         functions: SubPlan::new(Arc::clone(&plan), &TaskContext::default(), plan.schema()).unwrap(),
-        reach: Reach::of(&plan, 1, &rows).unwrap(),
+        reach: FrameReach::of(&plan, 1, &rows).unwrap(),
         keys,
         input: Arc::clone(input),
         output: with_weight(&plan.schema()),
@@ -109,7 +109,7 @@ fn sums(updating: bool) -> Any {
 }
 
 /// Two calls that read nearby rows, and the ranks.
-fn calls(value: Expr) -> [Call; 5] {
+fn calls(value: Expr) -> [WindowCall; 5] {
     [
         (lead_udwf().into(), vec![value, lit(2_i64)]),
         (sum_udaf().into(), vec![col("v")]),
@@ -185,7 +185,7 @@ fn partial_recomputation_and_spills_give_the_results_of_whole_partitions() {
         [(2, [2_u32, 40, 2], 4), (5, [2, 40, 2], 4), (5, [1000, 2, 1], 200)]
     {
         let calls = &calls(col("w"))[..count];
-        let whole = || over(Shape { reach: Reach::default(), ..shape(calls, &columns) }, None, memory());
+        let whole = || over(Shape { reach: FrameReach::default(), ..shape(calls, &columns) }, None, memory());
         let subtasks = Cell::new(0);
         let partial = || {
             // The fourth subtask restores spilled partitions without a disk.

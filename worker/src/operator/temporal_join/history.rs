@@ -7,7 +7,7 @@ const MOVED_MAX: usize = 256;
 
 /// A row that is valid from `start_ms` until the next version of its key.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Version {
+pub(super) struct RowVersion {
     pub start_ms: i64,
     pub row: u32,
     /// Distinguishes rows with the same start time. Zero for insert-only input.
@@ -17,25 +17,25 @@ pub(super) struct Version {
     pub weight: i64,
 }
 
-impl Version {
+impl RowVersion {
     pub fn is_retracted(&self) -> bool {
         self.weight <= 0
     }
 }
 
 /// Versions with distinct start times. A list is smaller, but slow if many arrive out of order.
-pub(super) enum History {
-    List(VecDeque<Version>),
-    Tree(BTreeMap<i64, Version>),
+pub(super) enum VersionHistory {
+    List(VecDeque<RowVersion>),
+    Tree(BTreeMap<i64, RowVersion>),
 }
 
-impl Default for History {
+impl Default for VersionHistory {
     fn default() -> Self {
         Self::List(VecDeque::new())
     }
 }
 
-impl History {
+impl VersionHistory {
     pub fn len(&self) -> usize {
         match self {
             Self::List(list) => list.len(),
@@ -43,14 +43,14 @@ impl History {
         }
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Version> + Clone {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &RowVersion> + Clone {
         match self {
             Self::List(list) => list.iter().chain(btree_map::Values::default()),
             Self::Tree(tree) => vec_deque::Iter::default().chain(tree.values()),
         }
     }
 
-    pub fn for_each_mut(&mut self, change: impl FnMut(&mut Version)) {
+    pub fn for_each_mut(&mut self, change: impl FnMut(&mut RowVersion)) {
         match self {
             Self::List(list) => list.iter_mut().for_each(change),
             Self::Tree(tree) => tree.values_mut().for_each(change),
@@ -58,14 +58,14 @@ impl History {
     }
 
     /// Returns the last version that starts at or before `time_ms`.
-    pub fn as_of(&self, time_ms: i64) -> Option<&Version> {
+    pub fn as_of(&self, time_ms: i64) -> Option<&RowVersion> {
         match self {
             Self::List(list) => list.get(count_until(list, time_ms).checked_sub(1)?),
             Self::Tree(tree) => tree.range(..=time_ms).next_back().map(|(_, version)| version),
         }
     }
 
-    pub fn get_mut(&mut self, start_ms: i64) -> Option<&mut Version> {
+    pub fn get_mut(&mut self, start_ms: i64) -> Option<&mut RowVersion> {
         match self {
             Self::List(list) => {
                 let at = count_until(list, start_ms).checked_sub(1)?;
@@ -76,7 +76,7 @@ impl History {
     }
 
     /// Adds a version with a new start time.
-    pub fn insert(&mut self, version: Version) {
+    pub fn insert(&mut self, version: RowVersion) {
         match self {
             Self::List(list) => {
                 let at = count_until(list, version.start_ms);
@@ -104,7 +104,7 @@ impl History {
 }
 
 /// Returns the number of versions that start at or before `time_ms`.
-fn count_until(list: &VecDeque<Version>, time_ms: i64) -> usize {
+fn count_until(list: &VecDeque<RowVersion>, time_ms: i64) -> usize {
     match list.back() {
         Some(last) if last.start_ms > time_ms => list.partition_point(|known| known.start_ms <= time_ms),
         _ => list.len(),
@@ -118,11 +118,11 @@ mod tests {
     #[test]
     fn versions_out_of_order_move_to_a_tree_with_the_same_answers() {
         for step in [1, 7] {
-            let mut history = History::default();
+            let mut history = VersionHistory::default();
             for at in 0..2000 {
-                history.insert(Version { start_ms: at * step % 2000 * 2, row: 0, hash: 0, weight: 1 });
+                history.insert(RowVersion { start_ms: at * step % 2000 * 2, row: 0, hash: 0, weight: 1 });
             }
-            assert_eq!(matches!(history, History::Tree(_)), step > 1);
+            assert_eq!(matches!(history, VersionHistory::Tree(_)), step > 1);
             assert_eq!(history.forget_until(11), 5);
             assert!(history.iter().map(|version| version.start_ms).eq((10..4000_i64).step_by(2)));
             for time_ms in 0..4000_i64 {

@@ -57,9 +57,9 @@ pub struct TemporalJoin {
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
-    /// The rows that it has released from `left`, and that are not joined yet.
+    /// The rows that the watermark has released from `left`, and that are not joined yet.
     due: VecDeque<RecordBatch>,
-    /// Whether `left` may have more of them.
+    /// Whether `left` may have more rows up to the watermark.
     has_more_due: bool,
     memory: MemoryReservation,
 }

@@ -20,7 +20,7 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::stream::changelog::with_weight;
 
 use super::{
-    history::{History, Version},
+    history::{RowVersion, VersionHistory},
     versions::Versions,
 };
 use crate::{
@@ -122,7 +122,7 @@ impl Versions {
             let (start_ms, row, weight) = (starts.value(at), first + at as u32, found.rows.weights[at]);
             *spilled.on_disk.entry(key.into()).or_default() += 1;
             let versions = self.by_key.entry(key.into()).or_default();
-            versions.insert(Version { start_ms, row, hash: own[at], weight });
+            versions.insert(RowVersion { start_ms, row, hash: own[at], weight });
             match versions.len() {
                 1 => self.key_bytes += heap_bytes(key.len()),
                 2 => _ = self.prunable.insert((start_ms, key.into())),
@@ -155,13 +155,13 @@ impl Versions {
     fn spill(&mut self) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let mut on_disk = std::mem::take(&mut spilled.on_disk);
-        let all = self.by_key.extract_if(|_, versions| !versions.iter().any(Version::is_retracted));
+        let all = self.by_key.extract_if(|_, versions| !versions.iter().any(RowVersion::is_retracted));
         let all = all.map(|(key, versions)| (on_disk.remove(&key).unwrap_or_default(), key, versions));
         let mut evicted: Vec<KeyToSpill> = all.collect();
         self.by_key.shrink_to_fit();
         self.prunable.retain(|(_, key)| self.by_key.contains_key(key));
         // Delete the disk copies of loaded keys that have since been dropped or that stay in memory.
-        evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, History::default())));
+        evicted.extend(on_disk.into_iter().map(|(key, on_disk)| (on_disk, key, VersionHistory::default())));
         // Only the first spill is larger than the share.
         let length = if spilled.rows.is_empty { part_length(evicted.len()) } else { usize::MAX };
         for part in evicted.chunks(length) {
@@ -170,7 +170,7 @@ impl Versions {
             spilled.disk_only_rows += part.iter().map(|(.., versions)| versions.len()).sum::<usize>();
             put(&mut spilled.rows, &self.rows, &keys, part)?;
         }
-        self.live = self.by_key.values().map(History::len).sum();
+        self.live = self.by_key.values().map(VersionHistory::len).sum();
         self.key_bytes = self.by_key.keys().map(|key| heap_bytes(key.len())).sum();
         self.keep_live_rows()
     }
@@ -198,7 +198,7 @@ impl Versions {
 }
 
 /// The number of a key's versions already on disk, the key, and the versions that replace them.
-type KeyToSpill = (usize, Box<[u8]>, History);
+type KeyToSpill = (usize, Box<[u8]>, VersionHistory);
 
 /// Overwrites the versions of each key, deleting any surplus ones on disk.
 fn put(spilled: &mut DiskMultimap, rows: &RowStore, keys: &[ArrayRef], evicted: &[KeyToSpill]) -> Result<()> {

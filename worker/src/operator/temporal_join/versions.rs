@@ -14,7 +14,7 @@ use datafusion::{error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
-    history::{History, Version},
+    history::{RowVersion, VersionHistory},
     spill::SpilledVersions,
 };
 use crate::{
@@ -39,7 +39,7 @@ pub struct Versions {
     /// Index of the column with a version's start time.
     pub(super) time: usize,
     pub(super) converter: RowConverter,
-    pub(super) by_key: HashMap<Box<[u8]>, History>,
+    pub(super) by_key: HashMap<Box<[u8]>, VersionHistory>,
     /// Each key that has a [`prune_ms`], by that time. A key may also be listed under an outdated one.
     pub(super) prunable: BTreeSet<(i64, Box<[u8]>)>,
     pub(super) rows: RowStore,
@@ -107,7 +107,7 @@ impl Versions {
                 continue;
             }
             let hash = row_hashes.get(row).copied().unwrap_or_default();
-            let version = Version { start_ms: times.value(row), row: first + row as u32, hash, weight };
+            let version = RowVersion { start_ms: times.value(row), row: first + row as u32, hash, weight };
             let key = converted.row(row);
             match weight > 0 {
                 true => self.insert(key.data(), version),
@@ -117,10 +117,10 @@ impl Versions {
         Ok(())
     }
 
-    fn insert(&mut self, key: &[u8], version: Version) {
+    fn insert(&mut self, key: &[u8], version: RowVersion) {
         let Some(versions) = self.by_key.get_mut(key) else {
             self.key_bytes += heap_bytes(key.len());
-            self.by_key.insert(key.into(), History::List([version].into()));
+            self.by_key.insert(key.into(), VersionHistory::List([version].into()));
             self.live += 1;
             return;
         };
@@ -128,7 +128,7 @@ impl Versions {
             Some(known) => {
                 let is_same = self.updating && known.hash == version.hash;
                 let weight = version.weight + if is_same { known.weight } else { 0 };
-                *known = Version { weight, ..version };
+                *known = RowVersion { weight, ..version };
             }
             None => {
                 versions.insert(version);
@@ -141,7 +141,7 @@ impl Versions {
     }
 
     /// Retracts a version, unless it has already been overwritten.
-    fn retract(&mut self, key: &[u8], retraction: Version) {
+    fn retract(&mut self, key: &[u8], retraction: RowVersion) {
         let Some(versions) = self.by_key.get_mut(key) else { return };
         if let Some(version) =
             versions.get_mut(retraction.start_ms).filter(|known| known.hash == retraction.hash)
@@ -222,7 +222,7 @@ impl Versions {
     /// Removes the rows that no version refers to.
     pub(super) fn keep_live_rows(&mut self) -> Result<()> {
         let mut live: Vec<u32> =
-            self.by_key.values().flat_map(History::iter).map(|version| version.row).collect();
+            self.by_key.values().flat_map(VersionHistory::iter).map(|version| version.row).collect();
         live.sort_unstable();
         self.rows.keep(&live)?;
         for versions in self.by_key.values_mut() {
@@ -236,7 +236,7 @@ impl Versions {
     /// Appends all in-memory versions to the state log. A retracted one becomes an insertion and a
     /// retraction.
     pub(super) fn log_all_versions(&mut self) -> Result<()> {
-        let all = self.by_key.values().flat_map(History::iter);
+        let all = self.by_key.values().flat_map(VersionHistory::iter);
         let begun = all.clone().map(|version| (version.row, 1));
         let changes: Vec<(u32, i64)> = begun
             .chain(all.filter(|version| version.is_retracted()).map(|version| (version.row, -1)))
@@ -256,7 +256,7 @@ impl Versions {
 
     /// Returns the memory used, including the state log.
     pub fn bytes(&self) -> usize {
-        let lists = table_bytes(&self.by_key) + self.live * heap_bytes(size_of::<Version>());
+        let lists = table_bytes(&self.by_key) + self.live * heap_bytes(size_of::<RowVersion>());
         let spilled = self.spilled.as_ref().map_or(0, SpilledVersions::bytes);
         self.rows.bytes() + self.key_bytes + lists + self.log.unshared_bytes() + spilled
     }
@@ -285,7 +285,7 @@ impl Versions {
 }
 
 /// Returns the watermark at which a key's oldest version can be dropped, if it has a successor or is retracted.
-fn prune_ms(versions: &History) -> Option<i64> {
+fn prune_ms(versions: &VersionHistory) -> Option<i64> {
     let mut versions = versions.iter();
     let retracted = versions.next().filter(|oldest| oldest.is_retracted());
     versions.next().or(retracted).map(|version| version.start_ms)

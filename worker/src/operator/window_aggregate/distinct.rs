@@ -63,7 +63,6 @@ impl DistinctAccumulator {
         Ok(Self { item: Arc::clone(item), no_totals, pairs, group_count: 0 })
     }
 
-    /// Returns empty totals for this aggregate.
     pub fn new_totals(&self) -> DistinctTotals {
         self.no_totals.clone()
     }
@@ -110,7 +109,6 @@ impl DistinctAccumulator {
         Self::new(&self.item, self.new_totals())
     }
 
-    /// Returns the pairs that have these ids.
     pub fn pairs(&self, ids: &[u32]) -> Result<GroupedValues> {
         if ids.is_empty() {
             return Ok(GroupedValues {

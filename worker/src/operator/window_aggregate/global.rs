@@ -56,7 +56,6 @@ pub struct WindowAggregate {
     output: Vec<OutputColumn>,
     schema: SchemaRef,
     pub(super) panes: BTreeMap<i64, Pane>,
-    /// The memory that `panes` use.
     pub(super) pane_bytes: usize,
     /// The earliest end of a non-empty window that has not fired.
     pub(super) next_end_ms: i64,

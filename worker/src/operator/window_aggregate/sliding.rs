@@ -199,7 +199,6 @@ impl SlidingWindow {
         Ok(())
     }
 
-    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let spans: usize = self.spans.values().map(|(_, span)| span.bytes()).sum();
         spans + self.groups.bytes() + self.distinct.iter().map(|call| call.values.bytes()).sum::<usize>()

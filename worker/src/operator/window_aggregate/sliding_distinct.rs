@@ -187,7 +187,6 @@ impl SlidingDistinct {
         self.last_ends.len() + self.spilled_pairs
     }
 
-    /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let expiry = self.last_ends.capacity() * size_of::<i64>() + self.listed * size_of::<u32>();
         self.distinct.table().bytes() + self.totals.bytes() + expiry

@@ -15,11 +15,11 @@ const LARGE_FLOAT: f64 = 1e290;
 #[derive(Clone)]
 pub struct DistinctTotals {
     counts: Vec<i64>,
-    sums: Sums,
+    sums: GroupSums,
 }
 
 #[derive(Clone)]
-enum Sums {
+enum GroupSums {
     None,
     Integers(Vec<i64>),
     Decimals(Vec<i128>, DataType),
@@ -30,23 +30,22 @@ impl DistinctTotals {
     /// Returns `None` unless `function` is a count, or a sum of a supported type.
     pub fn new(function: &str, values: &DataType) -> Option<Self> {
         let sums = match (function, values) {
-            ("count", _) => Sums::None,
-            ("sum", DataType::Int64) => Sums::Integers(Vec::new()),
-            ("sum", DataType::Decimal128(..)) => Sums::Decimals(Vec::new(), values.clone()),
-            ("sum", DataType::Float64) => Sums::Floats(Vec::new()),
+            ("count", _) => GroupSums::None,
+            ("sum", DataType::Int64) => GroupSums::Integers(Vec::new()),
+            ("sum", DataType::Decimal128(..)) => GroupSums::Decimals(Vec::new(), values.clone()),
+            ("sum", DataType::Float64) => GroupSums::Floats(Vec::new()),
             _ => return None,
         };
         Some(Self { counts: Vec::new(), sums })
     }
 
-    /// Sets the number of groups.
     pub fn resize(&mut self, groups: usize) {
         self.counts.resize(groups, 0);
         match &mut self.sums {
-            Sums::None => {}
-            Sums::Integers(sums) => sums.resize(groups, 0),
-            Sums::Decimals(sums, _) => sums.resize(groups, 0),
-            Sums::Floats(sums) => sums.resize_with(groups, FloatSum::default),
+            GroupSums::None => {}
+            GroupSums::Integers(sums) => sums.resize(groups, 0),
+            GroupSums::Decimals(sums, _) => sums.resize(groups, 0),
+            GroupSums::Floats(sums) => sums.resize_with(groups, FloatSum::default),
         }
     }
 
@@ -61,20 +60,20 @@ impl DistinctTotals {
         let rows = rows.map(|row| (row, groups[row] as usize));
         rows.clone().for_each(|(_, group)| self.counts[group] += sign);
         match &mut self.sums {
-            Sums::None => {}
-            Sums::Integers(sums) => {
+            GroupSums::None => {}
+            GroupSums::Integers(sums) => {
                 let values = values.as_primitive::<Int64Type>();
                 for (row, group) in rows {
                     sums[group] = sums[group].wrapping_add(values.value(row).wrapping_mul(sign));
                 }
             }
-            Sums::Decimals(sums, _) => {
+            GroupSums::Decimals(sums, _) => {
                 let values = values.as_primitive::<Decimal128Type>();
                 for (row, group) in rows {
                     sums[group] = sums[group].wrapping_add(values.value(row).wrapping_mul(sign.into()));
                 }
             }
-            Sums::Floats(sums) => {
+            GroupSums::Floats(sums) => {
                 let values = values.as_primitive::<Float64Type>();
                 rows.for_each(|(row, group)| sums[group].add(values.value(row), sign));
             }
@@ -85,26 +84,27 @@ impl DistinctTotals {
     pub fn results(&self, groups: &[usize]) -> ArrayRef {
         let filled = groups.iter().map(|group| (self.counts[*group] > 0).then_some(*group));
         match &self.sums {
-            Sums::None => {
+            GroupSums::None => {
                 Arc::new(Int64Array::from_iter_values(groups.iter().map(|group| self.counts[*group])))
             }
-            Sums::Integers(sums) => Arc::new(Int64Array::from_iter(filled.map(|group| Some(sums[group?])))),
-            Sums::Decimals(sums, data_type) => {
+            GroupSums::Integers(sums) => {
+                Arc::new(Int64Array::from_iter(filled.map(|group| Some(sums[group?]))))
+            }
+            GroupSums::Decimals(sums, data_type) => {
                 let sums = Decimal128Array::from_iter(filled.map(|group| Some(sums[group?])));
                 Arc::new(sums.with_data_type(data_type.clone()))
             }
-            Sums::Floats(sums) => {
+            GroupSums::Floats(sums) => {
                 Arc::new(Float64Array::from_iter(filled.map(|group| Some(sums[group?].result()))))
             }
         }
     }
 
-    /// Estimates the memory used, in bytes.
     pub fn bytes(&self) -> usize {
         let sum_bytes = match self.sums {
-            Sums::None => 0,
-            Sums::Integers(_) | Sums::Decimals(..) => size_of::<i128>(),
-            Sums::Floats(_) => size_of::<FloatSum>(),
+            GroupSums::None => 0,
+            GroupSums::Integers(_) | GroupSums::Decimals(..) => size_of::<i128>(),
+            GroupSums::Floats(_) => size_of::<FloatSum>(),
         };
         self.counts.capacity() * (size_of::<i64>() + sum_bytes)
     }

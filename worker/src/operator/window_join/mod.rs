@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    sub_plan::Batches,
+    sub_plan::PlanOutput,
     traits::{Next, PairOperator, Side},
     two_sides::{BatchJoin, TwoSides},
 };
@@ -27,7 +27,7 @@ pub struct WindowJoin {
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
     /// The rest of the output for the rows up to a position.
-    joined: Option<(Batches, SortPosition)>,
+    joined: Option<(PlanOutput, SortPosition)>,
     memory: MemoryReservation,
 }
 
@@ -75,7 +75,7 @@ impl PairOperator for WindowJoin {
             // The rows have already been read, so account for them even if that exceeds the pool's limit.
             let taken: usize = left.iter().chain(&right).map(batch_bytes).sum();
             self.memory.resize(self.sides.bytes() + taken);
-            let batches: Batches =
+            let batches: PlanOutput =
                 if taken > 0 { self.plan.join(left, right)? } else { Box::new(std::iter::empty()) };
             self.joined = Some((batches, upto));
         }

@@ -72,7 +72,8 @@ impl<K: Key, V: Row + Default> Entry<K, V> {
         Arc::new(Schema::new(columns.map(|(name, data_type)| Field::new(name, data_type, true)).to_vec()))
     }
 
-    /// Returns the columns of the entries after their keys. An entry with one of `deltas` has that as its value.
+    /// Returns the columns of the entries after their keys. An entry with one of `deltas` has that as its
+    /// value.
     pub fn write_values(entries: &[&Self], deltas: &[Option<V>]) -> Result<Vec<ArrayRef>> {
         let values = entries.iter().enumerate().map(|(at, entry)| {
             let value = deltas.get(at).and_then(Option::as_ref).unwrap_or(&entry.value);
