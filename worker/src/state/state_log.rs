@@ -85,7 +85,7 @@ impl StateLog {
         if batch.num_rows() > 0 {
             self.fresh_bytes += match self.released {
                 Some(_) => batch.get_array_memory_size(),
-                // The operator's rows account for the buffers of string views, which no copy duplicates.
+                // The operator's rows account for the buffers of string views, until they are compacted.
                 None => {
                     batch.columns().iter().flat_map(|column| column.to_data().get_slice_memory_size()).sum()
                 }

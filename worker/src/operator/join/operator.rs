@@ -278,8 +278,12 @@ impl Join {
         Ok(Some(ProbeBatch { side, incoming, keys, signs, singles, next_pair, is_paired: false, matches }))
     }
 
-    /// Rebuilds the key table if many keys have no rows.
+    /// Drops dead rows and unused keys if there are many. Once the join has spilled, eviction does that.
     fn compact(&mut self) -> Result<()> {
+        if self.eviction.is_some() {
+            return Ok(());
+        }
+        self.sides.iter_mut().try_for_each(SideRows::compact)?;
         let live: usize = self.sides.iter().map(SideRows::len).sum();
         if self.keys.count() > 2 * live + COMPACTION_SLACK {
             self.keys = KeyTable::numbering(Arc::clone(self.keys.schema()))?;
@@ -544,6 +548,7 @@ impl Join {
 impl PairOperator for Join {
     fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.sides.iter_mut().try_for_each(SideRows::sweep_expired)?;
+        self.compact()?;
         self.waiting.push((side as usize, batch));
         self.step(Some(next))
     }
@@ -569,10 +574,7 @@ impl PairOperator for Join {
         for side in 0..self.sides.len() {
             self.snapshot_side(side, &mut snapshot)?;
         }
-        if self.eviction.is_none() {
-            self.sides.iter_mut().try_for_each(SideRows::compact)?;
-            self.compact()?;
-        }
+        self.compact()?;
         Ok(snapshot)
     }
 

@@ -396,3 +396,18 @@ fn the_output_for_a_hot_key_comes_in_bounded_parts() {
         assert!(parts.iter().all(|rows| *rows <= 2 * 8192), "{parts:?}");
     }
 }
+
+#[test]
+fn dead_rows_and_keys_are_dropped_without_checkpoints() {
+    let case = Case { kind: JoinKind::Inner, filtered: false, nulls_equal: false, updating: [true; 2] };
+    let mut join = case.operator();
+    let mut out = Vec::new();
+    for first in (0..50_000).step_by(5_000) {
+        for weight in [1, -1] {
+            let rows = Vec::from_iter((first..first + 5_000).map(|key| (vec![Some(key), Some(0)], weight)));
+            let rows = batch(&case.inputs()[0], &rows);
+            join.process_batch(Side::Left, rows, &mut Next::new(&mut [], &mut out)).unwrap();
+        }
+    }
+    assert!(join.sides[0].rows.count() < 25_000 && join.keys.count() < 25_000);
+}
