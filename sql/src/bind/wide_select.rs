@@ -193,8 +193,9 @@ fn project(
         LogicalPlan::Aggregate(groups) => (&groups.input, &groups.group_expr[..]),
         _ => return None,
     };
-    // A constant key may be a position in the select list.
-    if keys.iter().any(|key| matches!(key, Expr::GroupingSet(_)) || !key.any_column_refs()) {
+    // A constant key may be a position in the select list, and an item's alias hides an outer column.
+    let may_read_items = |key: &Expr| !key.any_column_refs() || key.contains_outer();
+    if keys.iter().any(|key| matches!(key, Expr::GroupingSet(_)) || may_read_items(key)) {
         return None;
     }
     let values =
