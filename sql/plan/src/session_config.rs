@@ -48,6 +48,7 @@ pub fn session_state(options: &Options, runtime: Arc<RuntimeEnv>, threads: u32) 
 pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Target) -> SessionState {
     let memory_bytes = memory_bytes(options, &runtime, target);
     let is_legacy = has_legacy_plan(options);
+    // A batch plan skips rules by name. If you extend one, update `Survey::needs` in `thalweg-sql`.
     let mut analyzer_rules = Analyzer::new().rules;
     analyzer_rules.insert(0, Arc::new(functions::window::RangeFrames { is_legacy }));
     analyzer_rules.insert(0, Arc::new(functions::operators::IntervalOrder));

@@ -27,7 +27,7 @@ pub const STATEMENT_BYTES_MAX: usize = 2 << 20;
 /// The size limit of a script. It bounds the time spent on syntax checks before the first statement runs.
 pub const SCRIPT_BYTES_MAX: usize = 16 << 20;
 
-/// A script up to this size keeps the ASTs of its long statements from the syntax check until their first use.
+/// A script up to this size keeps the ASTs of its long statements from the syntax check, for one use.
 const KEPT_SCRIPT_BYTES_MAX: usize = 128 << 10;
 const KEPT_STATEMENT_BYTES_MIN: usize = 1 << 10;
 

@@ -76,6 +76,7 @@ impl Survey {
             "canonical_constants" | "canonical_floats" => self.has_floats || intervals,
             "eliminate_duplicated_expr" => self.has_several_keys || self.has_joins,
             "eliminate_join" | "eliminate_cross_join" => self.has_joins,
+            // These need grouping sets, windows or subqueries, which count as unknown.
             "resolve_grouping_function"
             | "range_frames"
             | "rewrite_set_comparison"

@@ -35,3 +35,24 @@ async fn omitted_rules_and_passes_would_change_nothing() {
         }
     }
 }
+
+/// If this fails after a change to a rule, update [`Survey::needs`].
+#[tokio::test]
+async fn omitted_rules_would_change_no_expression_of_any_type() {
+    let types = "TINYINT;BIGINT;FLOAT;DECIMAL(38, 10);CHAR(3);BOOLEAN;DATE;TIMESTAMP(3);INTERVAL;INT[]";
+    let values = "a = b;a < n;a = NULL;a = '1e3';a < '5.4';a IN (b, 0);a LIKE '1%';-a;a * b;a / b = a;\
+                  a - b > b - a;coalesce(a, n);CASE a WHEN b THEN a ELSE n END;CAST(a AS INT);max(a)";
+    for data_type in types.split(';') {
+        let state = state_after(&format!("CREATE TABLE t (a {data_type}, b {data_type}, n BIGINT)")).await;
+        let mut valid_plans = 0;
+        for value in values.split(';') {
+            let sql = format!("SELECT {value} AS v FROM t ORDER BY v");
+            let Ok(plan) = state.create_logical_plan(&sql).await else { continue };
+            let expected = state.optimize(&plan).ok().map(|it| it.to_string());
+            valid_plans += usize::from(expected.is_some());
+            assert_eq!(optimize(plan, &state).ok().map(|it| it.to_string()), expected, "{data_type}: {sql}");
+        }
+        assert!(valid_plans > 0, "{data_type}");
+        assert_eq!(state.analyzer().function_rewrites().len(), 5, "`Survey::needs` must know each rewrite");
+    }
+}

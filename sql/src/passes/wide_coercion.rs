@@ -1,7 +1,7 @@
 //! DataFusion's type coercion in time that is linear in the columns, for plans without subqueries.
 //!
-//! DataFusion searches the whole input schema for each column. Here a few expressions at a time get a schema of
-//! only their columns, and a node whose fields stay the same keeps its schema.
+//! DataFusion searches the whole input schema for each column. Here a few expressions at a time get a schema
+//! of only their columns, and a node whose fields stay the same keeps its schema.
 
 use std::{collections::BTreeSet, mem::take, sync::Arc};
 

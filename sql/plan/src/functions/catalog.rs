@@ -87,6 +87,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in window::internal_functions() {
         registry.register_udwf(function)?;
     }
+    // A batch plan may skip these. If you add or extend one, update `Survey::needs` in `thalweg-sql`.
     registry.register_function_rewrite(Arc::new(collection::NestedRewrite))?;
     registry.register_function_rewrite(Arc::new(ComparisonTypes))?;
     registry.register_function_rewrite(Arc::new(FinerConstants))?;
