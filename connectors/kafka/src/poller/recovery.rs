@@ -26,7 +26,7 @@ const COUNTED_BACKPRESSURE: Duration = Duration::from_secs(1);
 
 /// Decides when to stop retrying one partition.
 pub struct Retries {
-    /// When a broker last answered for it without an error.
+    /// When a broker last answered for it without an error, plus the time that has been discounted.
     healthy_at: Instant,
     /// The first error since then that is not retriable.
     refused_at: Option<Instant>,
@@ -43,6 +43,17 @@ impl Retries {
         let discount = blocked.saturating_sub(COUNTED_BACKPRESSURE);
         self.healthy_at += discount;
         self.refused_at = self.refused_at.map(|time| time + discount);
+    }
+
+    /// A partition without replicas is offline while its broker restarts, and loses nothing by that. So its
+    /// timeout starts only with the `last_answer` for any partition.
+    fn discount_partial_outage(&mut self, error: &KrafkaError, last_answer: Option<Instant>) {
+        if let Some(last_answer) = last_answer
+            && error.is_retriable()
+            && !is_missing(error)
+        {
+            self.healthy_at = self.healthy_at.max(last_answer);
+        }
     }
 
     fn end_with(&mut self, error: &KrafkaError, api_timeout: Duration, now: Instant) -> bool {
@@ -129,15 +140,14 @@ impl Poller {
             tracing::warn!(%error, "retrying a read from Kafka");
         }
         let limit = self.client.properties.api_timeout();
+        let unbounded = self.partitions.iter().filter(|partition| partition.stop.is_none());
+        let last_answer = unbounded.map(|partition| partition.retries.healthy_at).max();
         let is_exhausted = numbers.iter().any(|number| {
             let partition = &mut self.partitions[*number];
+            partition.retries.discount_partial_outage(&error, last_answer);
             partition.is_failing && partition.retries.end_with(&error, limit, Instant::now())
         });
-        // A partition without replicas is offline for as long as its broker restarts, and loses nothing by that.
-        let is_partial_outage = error.is_retriable()
-            && !is_missing(&error)
-            && self.partitions.iter().any(|partition| !partition.is_failing && partition.stop.is_none());
-        if is_exhausted && !is_partial_outage {
+        if is_exhausted {
             if is_missing(&error) {
                 topics::partitions(&self.client, &self.options.topics).await?;
             }
@@ -193,6 +203,23 @@ mod tests {
         for waits in 1..=60 {
             retries.discount_backpressure(minute);
             assert_eq!(retries.end_with(&error, minute, start + minute * waits), waits == 60);
+        }
+    }
+
+    #[test]
+    fn a_long_partial_outage_leaves_the_whole_timeout_for_other_errors() {
+        let start = Instant::now();
+        let mut retries = Retries::new(start);
+        for (code, seconds, ends) in [
+            (ErrorCode::LeaderNotAvailable, 600, false),
+            (ErrorCode::SaslAuthenticationFailed, 601, false),
+            (ErrorCode::UnknownTopicOrPartition, 659, false),
+            (ErrorCode::UnknownTopicOrPartition, 660, true),
+        ] {
+            let now = start + Duration::from_secs(seconds);
+            let error = KrafkaError::broker(code, "");
+            retries.discount_partial_outage(&error, Some(now));
+            assert_eq!(retries.end_with(&error, Duration::from_secs(60), now), ends);
         }
     }
 
