@@ -1,4 +1,5 @@
-//! Reads a small local file whole, on the calling thread if the kernel has its path and its content in memory.
+//! Reads a small local file whole, on the calling thread if the kernel has its path and its content in
+//! memory.
 //!
 //! The object store opens the file and changes threads for every range and for every check of its version,
 //! which costs more than to decode a small file.
@@ -21,7 +22,8 @@ pub struct SmallFile {
 }
 
 impl SmallFile {
-    /// Returns `None` if the file's size is not `size`, or on an error, which is left for the store to report.
+    /// Returns `None` if the file's size is not `size`, or on an error, which is left for the store to
+    /// report.
     pub async fn read(location: Path, size: u64) -> Option<Self> {
         static STORE: LazyLock<LocalFileSystem> = LazyLock::new(LocalFileSystem::new);
         let path = STORE.path_to_filesystem(&location).ok()?;

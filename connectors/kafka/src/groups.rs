@@ -13,29 +13,29 @@ use thalweg_connector_core::{
 use tokio::sync::mpsc;
 
 use crate::{
-    log::{Decompressor, Records},
+    log::{Decompressor, RecordGroup},
     offsets::Range,
-    poller::{Fetched, SplitLog},
+    poller::{PollerMessage, SplitLog},
     rows::SchemaLoader,
     topics::TopicId,
 };
 
 /// What the reader handles next. A lag is the number of offsets that follow, in all partitions.
-pub enum Input {
+pub enum ReaderInput {
     Discovered(Vec<Range>),
     Lag(Option<u64>),
     /// `next` is the offset after the records, and after any markers or aborted records that follow them.
     Group {
         split: usize,
         topic_id: Option<TopicId>,
-        records: Records,
+        records: RecordGroup,
         next: i64,
         lag: Option<u64>,
     },
 }
 
-struct Groups {
-    responses: mpsc::Receiver<Result<Fetched>>,
+struct RecordGrouper {
+    responses: mpsc::Receiver<Result<PollerMessage>>,
     loader: SchemaLoader,
     records_max: usize,
     limit: BatchLimit,
@@ -45,17 +45,24 @@ struct Groups {
     lag: Option<u64>,
 }
 
-/// Yields each group once the schemas of its records are loaded. A stream keeps its place when a barrier cancels
-/// the wait, so a slow registry holds up no checkpoint and is not asked anew after each.
+/// Yields each group once the schemas of its records are loaded. A stream keeps its place when a barrier
+/// cancels the wait, so a slow registry holds up no checkpoint and is not asked anew after each.
 pub fn of(
-    responses: mpsc::Receiver<Result<Fetched>>,
+    responses: mpsc::Receiver<Result<PollerMessage>>,
     loader: SchemaLoader,
     records_max: usize,
     limit: BatchLimit,
-) -> BoxStream<'static, Result<Input>> {
+) -> BoxStream<'static, Result<ReaderInput>> {
     let decompressor = Decompressor::default();
-    let groups =
-        Groups { responses, loader, records_max, limit, decompressor, logs: VecDeque::new(), lag: None };
+    let groups = RecordGrouper {
+        responses,
+        loader,
+        records_max,
+        limit,
+        decompressor,
+        logs: VecDeque::new(),
+        lag: None,
+    };
     stream::try_unfold(
         groups,
         |mut groups| async move { Ok(groups.next().await?.map(|input| (input, groups))) },
@@ -63,20 +70,20 @@ pub fn of(
     .boxed()
 }
 
-impl Groups {
-    async fn next(&mut self) -> Result<Option<Input>> {
+impl RecordGrouper {
+    async fn next(&mut self) -> Result<Option<ReaderInput>> {
         if self.logs.is_empty() {
             match self.responses.recv().await.transpose()? {
                 None => return Ok(None),
-                Some(Fetched::Discovered(ranges)) => return Ok(Some(Input::Discovered(ranges))),
-                Some(Fetched::Logs { logs, lag }) => {
+                Some(PollerMessage::Discovered(ranges)) => return Ok(Some(ReaderInput::Discovered(ranges))),
+                Some(PollerMessage::Logs { logs, lag }) => {
                     self.logs = logs.into();
                     self.lag = lag;
                 }
             }
         }
         let Some(SplitLog { split, topic_id, mut log }) = self.logs.pop_front() else {
-            return Ok(Some(Input::Lag(self.lag)));
+            return Ok(Some(ReaderInput::Lag(self.lag)));
         };
         let limit =
             if log.offsets_left() <= UNDIVIDED_ROWS_MAX as u64 { usize::MAX } else { self.limit.get() };
@@ -90,6 +97,6 @@ impl Groups {
         let lag = self
             .lag
             .map(|lag| self.logs.iter().map(|left| left.log.offsets_left()).fold(lag, u64::saturating_add));
-        Ok(Some(Input::Group { split, topic_id, records, next, lag }))
+        Ok(Some(ReaderInput::Group { split, topic_id, records, next, lag }))
     }
 }

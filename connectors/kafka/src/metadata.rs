@@ -14,7 +14,7 @@ use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::{MetadataColumn, TableDescriptor, nearest};
 use thalweg_plan::sql_type::{self, SqlType};
 
-use crate::log::{NO_TIMESTAMP, Record, Records};
+use crate::log::{NO_TIMESTAMP, RecordGroup, RecordView};
 
 /// A record attribute that `METADATA FROM` can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Metadata {
         }
     }
 
-    fn values(self, records: &Records) -> ArrayRef {
+    fn values(self, records: &RecordGroup) -> ArrayRef {
         match self {
             Metadata::Topic => {
                 Arc::new(StringViewArray::from_iter_values(records.iter().map(|_| &records.partition.topic)))
@@ -86,15 +86,17 @@ impl Metadata {
             }
             Metadata::Headers => headers(records.iter()),
             Metadata::LeaderEpoch => {
-                Arc::new(records.iter().map(Record::leader_epoch).collect::<Int32Array>())
+                Arc::new(records.iter().map(RecordView::leader_epoch).collect::<Int32Array>())
             }
-            Metadata::Offset => Arc::new(Int64Array::from_iter_values(records.iter().map(Record::offset))),
+            Metadata::Offset => {
+                Arc::new(Int64Array::from_iter_values(records.iter().map(RecordView::offset)))
+            }
             Metadata::Timestamp => {
-                let times = records.iter().map(Record::timestamp_ms);
+                let times = records.iter().map(RecordView::timestamp_ms);
                 Arc::new(TimestampMillisecondArray::from_iter_values(times).with_timezone("UTC"))
             }
             Metadata::TimestampType => {
-                let kind = |record: Record<'_>| match (record.timestamp_ms(), record.leader_epoch()) {
+                let kind = |record: RecordView<'_>| match (record.timestamp_ms(), record.leader_epoch()) {
                     _ if record.has_append_time() => "LogAppendTime",
                     (NO_TIMESTAMP, None) => "NoTimestampType",
                     _ => "CreateTime",
@@ -105,14 +107,14 @@ impl Metadata {
     }
 
     /// Builds the column for a group of records, cast to its declared type.
-    pub fn column(self, records: &Records, data_type: &DataType) -> Result<ArrayRef> {
+    pub fn column(self, records: &RecordGroup, data_type: &DataType) -> Result<ArrayRef> {
         let values = self.values(records);
         let strict = CastOptions { safe: false, ..Default::default() };
         cast_with_options(&values, data_type, &strict).map_err(|error| Error::Rows(error.into()))
     }
 }
 
-fn headers<'a>(records: impl Iterator<Item = Record<'a>>) -> ArrayRef {
+fn headers<'a>(records: impl Iterator<Item = RecordView<'a>>) -> ArrayRef {
     let names = MapFieldNames { entry: "entries".into(), key: "key".into(), value: "value".into() };
     let mut maps = MapBuilder::new(Some(names), StringViewBuilder::new(), BinaryBuilder::new())
         .with_keys_field(Field::new("key", DataType::Utf8View, false));

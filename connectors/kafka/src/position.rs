@@ -80,7 +80,8 @@ impl PartitionPosition {
     }
 }
 
-/// Returns what is left to read after `positions`. For a recreated topic, applies `auto.offset.reset` or fails.
+/// Returns what is left to read after `positions`. For a recreated topic, applies `auto.offset.reset` or
+/// fails.
 pub async fn remaining_ranges(
     client: &Client,
     positions: &[PartitionPosition],
@@ -116,8 +117,8 @@ pub async fn remaining_ranges(
                 ));
             }
             Some(TopicChange::Recreated) => policy.found(format!(
-                "topic `{topic}` was recreated after the checkpoint, so the restored offsets may skip rows; set \
-                 `properties.auto.offset.reset` to `earliest` to read the new topic from its start"
+                "topic `{topic}` was recreated after the checkpoint, so the restored offsets may skip rows; \
+                 set `properties.auto.offset.reset` to `earliest` to read the new topic from its start"
             ))?,
         }
         ranges.push(Range { partition, start, stop: position.stop });

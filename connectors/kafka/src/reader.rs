@@ -23,10 +23,10 @@ use crate::{
     dead_letters::DeadLetters,
     error::KafkaError,
     group_offsets::{self, AutoCommit},
-    groups::{self, Input},
+    groups::{self, ReaderInput},
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
-    poller::{Fetched, IdleOffsets, Poller, missing_partition},
+    poller::{IdleOffsets, Poller, PollerMessage, missing_partition},
     position::{OffsetOrigin, PartitionPosition, remaining_ranges},
     rows::{MalformedRecord, RowDecoder},
     topics::{self, TopicId},
@@ -42,7 +42,8 @@ struct Split {
     next: i64,
     stop: Option<i64>,
     ended: bool,
-    /// When the first and the last records since the latest row were skipped, as aborted or malformed ones are.
+    /// When the first and the last records since the latest row were skipped, as aborted or malformed ones
+    /// are.
     skipped: Option<(Instant, Instant)>,
 }
 
@@ -78,8 +79,8 @@ pub struct KafkaReader {
     cluster_id: Option<String>,
     options: KafkaOptions,
     /// Spawned at the first read, when its interval is known.
-    poller: Option<(Poller, mpsc::Sender<Result<Fetched>>)>,
-    inputs: BoxStream<'static, Result<Input>>,
+    poller: Option<(Poller, mpsc::Sender<Result<PollerMessage>>)>,
+    inputs: BoxStream<'static, Result<ReaderInput>>,
     idle_offsets: IdleOffsets,
     limit: BatchLimit,
     rows: RowDecoder,
@@ -195,11 +196,11 @@ impl KafkaReader {
     }
 
     /// Decodes an input into pending events. It is synchronous, which keeps `next` cancel safe.
-    fn enqueue(&mut self, input: Input) -> Result<()> {
+    fn enqueue(&mut self, input: ReaderInput) -> Result<()> {
         match input {
-            Input::Discovered(ranges) => self.add_ranges(ranges),
-            Input::Lag(lag) => self.lag = lag,
-            Input::Group { split, topic_id, records, next, lag } => {
+            ReaderInput::Discovered(ranges) => self.add_ranges(ranges),
+            ReaderInput::Lag(lag) => self.lag = lag,
+            ReaderInput::Group { split, topic_id, records, next, lag } => {
                 self.splits[split].topic_id = topic_id;
                 self.lag = lag;
                 let mut malformed = Vec::new();

@@ -16,7 +16,7 @@ use crate::{
     columns::{ColumnSource, RecordSchemas},
     confluent::Registry,
     format::SideFormat,
-    log::{Record, Records},
+    log::{RecordGroup, RecordView},
     options::{KafkaOptions, Malformed},
 };
 
@@ -93,7 +93,7 @@ pub struct SchemaLoader {
 
 impl SchemaLoader {
     /// Waits until the schemas of these records are known, or known not to exist.
-    pub async fn load(&self, records: &Records) -> Result<()> {
+    pub async fn load(&self, records: &RecordGroup) -> Result<()> {
         if let Some(registry) = &self.key {
             registry.load(&records.keys()).await?;
         }
@@ -179,7 +179,11 @@ impl RowDecoder {
 
     /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
     /// `upsert-kafka`, where they become deletions.
-    pub fn decode(&mut self, records: &Records, malformed: &mut Vec<MalformedRecord>) -> Result<RecordBatch> {
+    pub fn decode(
+        &mut self,
+        records: &RecordGroup,
+        malformed: &mut Vec<MalformedRecord>,
+    ) -> Result<RecordBatch> {
         if records.is_empty() {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
         }
@@ -190,7 +194,7 @@ impl RowDecoder {
     }
 
     /// Decodes the keys and values in the usual case, in which each record is one inserted row.
-    fn decode_all(&mut self, records: &Records) -> Option<(Option<RecordBatch>, RecordBatch)> {
+    fn decode_all(&mut self, records: &RecordGroup) -> Option<(Option<RecordBatch>, RecordBatch)> {
         let values = (self.kind != Kind::Changes)
             .then(|| records.values())
             .filter(|all| all.len() == records.len())?;
@@ -203,7 +207,7 @@ impl RowDecoder {
 
     fn decode_selected(
         &mut self,
-        records: &Records,
+        records: &RecordGroup,
         malformed: &mut Vec<MalformedRecord>,
     ) -> Result<RecordBatch> {
         let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
@@ -259,7 +263,7 @@ impl RowDecoder {
             }
             rows.sort();
         }
-        let selection = Selection {
+        let selection = OutputIndices {
             keys: rows.records.iter().map(|record| key_rows[*record as usize]).collect(),
             records: rows.records.into(),
             values: rows.values.into(),
@@ -271,13 +275,13 @@ impl RowDecoder {
     /// Without a selection, the decoded columns are used as they are.
     fn assemble(
         &self,
-        records: &Records,
-        rows: Option<&Selection>,
+        records: &RecordGroup,
+        rows: Option<&OutputIndices>,
         keys: Option<&RecordBatch>,
         values: Option<&RecordBatch>,
     ) -> Result<RecordBatch> {
         let count = rows.map_or(records.len(), |rows| rows.records.len());
-        let select = |column: ArrayRef, indices: fn(&Selection) -> &UInt32Array| match rows {
+        let select = |column: ArrayRef, indices: fn(&OutputIndices) -> &UInt32Array| match rows {
             Some(rows) => take(&column, indices(rows), None).map_err(|error| Error::Rows(error.into())),
             None => Ok(column),
         };
@@ -336,12 +340,12 @@ fn nullable_except_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
     Schema::new(fields.collect::<Vec<_>>())
 }
 
-fn positions(records: &Records, wanted: impl Fn(Record<'_>) -> bool) -> Vec<u32> {
+fn positions(records: &RecordGroup, wanted: impl Fn(RecordView<'_>) -> bool) -> Vec<u32> {
     (0..records.len() as u32).filter(|position| wanted(records.get(*position as usize))).collect()
 }
 
 /// The finished [`OutputRows`], with the index of each row's decoded key.
-struct Selection {
+struct OutputIndices {
     records: UInt32Array,
     keys: UInt32Array,
     values: UInt32Array,

@@ -90,8 +90,8 @@ async fn all_topics(client: &Client) -> Result<Vec<String>> {
     names.map_err(|error| failed("list the topics of", &client.servers, error))
 }
 
-/// Explains a broker's `error` that a topic does not exist, suggesting a similar name. If the cluster does list
-/// the topic, returns an error that [`retry_on_lag`] retries.
+/// Explains a broker's `error` that a topic does not exist, suggesting a similar name. If the cluster does
+/// list the topic, returns an error that [`retry_on_lag`] retries.
 pub async fn missing(client: &Client, topic: &str, error: KrafkaError) -> Error {
     let all = all_topics(client).await.unwrap_or_default();
     if all.iter().any(|name| name == topic) {

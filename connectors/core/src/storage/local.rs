@@ -34,7 +34,8 @@ const SYNC_THREADS: usize = 16;
 const RENAME_THREADS: usize = 2;
 /// The number of threads that list at once, for a cold disk or a network mount.
 const LIST_THREADS: usize = 16;
-/// A thread lists this many directories in a row, because to change threads costs more than to list a small one.
+/// A thread lists this many directories in a row, because to change threads costs more than to list a small
+/// one.
 const LISTED_FOLDERS_MAX: usize = 64;
 
 /// The file system of this machine.
@@ -57,8 +58,8 @@ impl Local {
         Self { allowed: Some(allowed), ..Self::default() }
     }
 
-    /// Checks the links in paths, which connectors may have built from a table's path. A rename or a delete does
-    /// not follow a link in the last component, so those check the parent.
+    /// Checks the links in paths, which connectors may have built from a table's path. A rename or a delete
+    /// does not follow a link in the last component, so those check the parent.
     async fn check(&self, paths: &[&str]) -> Result<()> {
         let Some(allowed) = self.allowed.clone() else { return Ok(()) };
         let paths: BTreeSet<String> = paths.iter().copied().map(String::from).collect();
@@ -393,8 +394,8 @@ fn rename_error(from: &str, to: &str, error: io::Error) -> Error {
     }
 }
 
-/// Returns whether `path` is on a file system that is known to keep the times of directories. Network and FUSE
-/// file systems may cache a directory's time or make it up.
+/// Returns whether `path` is on a file system that is known to keep the times of directories. Network and
+/// FUSE file systems may cache a directory's time or make it up.
 #[cfg(target_os = "linux")]
 fn has_reliable_times(path: &str) -> bool {
     /// The `statfs` types of ext2 to ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs.

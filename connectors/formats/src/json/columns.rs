@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{
     keys::{Keys, Named},
     null_padding::with_null_rows,
-    objects::Slot,
+    objects::FieldSlot,
     tape::Tape,
     value::{Kind, Token, Value},
 };
@@ -36,8 +36,8 @@ pub struct Rules {
     pub fail_on_missing_field: bool,
 }
 
-/// The index of a malformed object, and the reason.
-type Fault = (usize, String);
+/// The object's index, and the reason.
+type MalformedObject = (usize, String);
 
 /// Builds the columns of a table, or the fields of a `ROW`.
 pub struct Row {
@@ -58,15 +58,16 @@ impl Row {
         }
     }
 
-    /// Appends objects column by column. `objects` has the first slot of each, and `cells` is room to work in.
+    /// Appends objects column by column. `objects` has the first slot of each, and `cells` is room to work
+    /// in.
     pub fn extend(
         &mut self,
         tape: &Tape<'_>,
-        slots: &[Slot],
+        slots: &[FieldSlot],
         objects: &[usize],
         cells: &mut Vec<Cell>,
         rules: &mut Rules,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), MalformedObject> {
         let mut count = objects.len();
         let mut outcome = Ok(());
         for (index, column) in self.columns.iter_mut().enumerate() {
@@ -140,11 +141,11 @@ impl Column {
     fn extend(
         &mut self,
         tape: &Tape<'_>,
-        slots: &[Slot],
+        slots: &[FieldSlot],
         rows: &[usize],
         cells: &mut Vec<Cell>,
         rules: &mut Rules,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), MalformedObject> {
         let mut nested = Ok(());
         match &mut self.values {
             Values::Row(_, fields) => {
@@ -154,12 +155,12 @@ impl Column {
                 for (rows, valid) in rows.chunks(8).zip(&mut valid) {
                     for (bit, row) in rows.iter().enumerate() {
                         match slots[*row] {
-                            Slot::Row(distance) => {
+                            FieldSlot::Row(distance) => {
                                 objects.push(row + distance);
                                 *valid |= 1_u8 << bit;
                             }
-                            Slot::Scalar { kind: Kind::Null, .. } => null_count += 1,
-                            Slot::Missing if !rules.fail_on_missing_field => null_count += 1,
+                            FieldSlot::Scalar { kind: Kind::Null, .. } => null_count += 1,
+                            FieldSlot::Missing if !rules.fail_on_missing_field => null_count += 1,
                             _ => {}
                         }
                     }
@@ -184,14 +185,16 @@ impl Column {
                 return Ok(());
             }
             let pushed = match (slots[rows[row]], &nested) {
-                (Slot::Missing, _) => self.push_field(None, rules),
-                (Slot::Scalar { kind: Kind::Null, .. }, _) => self.push_null(),
-                (Slot::Scalar { kind, start, end }, _) => {
+                (FieldSlot::Missing, _) => self.push_field(None, rules),
+                (FieldSlot::Scalar { kind: Kind::Null, .. }, _) => self.push_null(),
+                (FieldSlot::Scalar { kind, start, end }, _) => {
                     self.push(Value(&[Token { kind, size: 1, text: &tape.whole()[start..end] }]), rules)
                 }
-                (Slot::Tokens(place), _) => self.push(Value(&tape.tokens[place..]), rules),
-                (Slot::Row(_), Err((malformed, reason))) if *malformed == nested_row => Err(reason.clone()),
-                (Slot::Row(_), _) => {
+                (FieldSlot::Tokens(place), _) => self.push(Value(&tape.tokens[place..]), rules),
+                (FieldSlot::Row(_), Err((malformed, reason))) if *malformed == nested_row => {
+                    Err(reason.clone())
+                }
+                (FieldSlot::Row(_), _) => {
                     nested_row += 1;
                     self.nulls.append(true);
                     Ok(())
@@ -206,7 +209,7 @@ impl Column {
     fn find_cells<'a>(
         &self,
         tape: &Tape<'_>,
-        values: impl Iterator<Item = &'a Slot>,
+        values: impl Iterator<Item = &'a FieldSlot>,
         cells: &mut Vec<Cell>,
         rules: &Rules,
     ) {
@@ -215,11 +218,11 @@ impl Column {
         let needs_quotes = self.field.data_type().is_temporal() && !rules.spelling.numeric_times;
         cells.clear();
         cells.extend(values.map(move |slot| match *slot {
-            Slot::Scalar { kind: Kind::Null, .. } => null,
-            Slot::Scalar { kind, start, end } if kind == Kind::String || !needs_quotes => {
+            FieldSlot::Scalar { kind: Kind::Null, .. } => null,
+            FieldSlot::Scalar { kind, start, end } if kind == Kind::String || !needs_quotes => {
                 Cell::Text { start, end }
             }
-            Slot::Missing => missing,
+            FieldSlot::Missing => missing,
             _ => Cell::Other,
         }));
         if rules.bad_values.are_inferred {

@@ -10,15 +10,14 @@ use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
-
 use thalweg_plan::lanes::prefetch;
 
 use super::{
     columns::{Row, Rules},
     framing,
-    layouts::Layouts,
+    layouts::LayoutCache,
     null_padding::NullColumns,
-    objects::{ObjectReader, Slot},
+    objects::{FieldSlot, ObjectReader},
     tape::Tape,
 };
 use crate::{
@@ -75,11 +74,11 @@ pub struct JsonDecoder {
     pub(super) builder: Option<BatchBuilder>,
 }
 
-/// The rows of the batch that is being decoded.
+/// Collects the slots of a window of objects, and then appends them column by column.
 pub(super) struct BatchBuilder {
     pub reader: ObjectReader,
-    pub layouts: Layouts,
-    pub slots: Vec<Slot>,
+    pub layouts: LayoutCache,
+    pub slots: Vec<FieldSlot>,
     /// The first slot of each object that the columns do not have yet.
     objects: Vec<usize>,
     columns: Row,
@@ -194,7 +193,7 @@ impl JsonDecoder {
     fn start(&mut self) -> BatchBuilder {
         self.builder.take().unwrap_or_else(|| BatchBuilder {
             reader: ObjectReader::new(&self.read, &self.declared, 1),
-            layouts: Layouts::default(),
+            layouts: LayoutCache::default(),
             slots: Vec::new(),
             objects: Vec::new(),
             columns: Row::new(&self.read, "", self.rules.spelling),

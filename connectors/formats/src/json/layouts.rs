@@ -1,12 +1,13 @@
-//! Reads an object that differs from an earlier one only in its scalars, in one loop for all levels of nesting.
+//! Reads an object that differs from an earlier one only in its scalars, in one loop for all levels of
+//! nesting.
 //!
 //! A layout holds the text between the scalars, and the slot into which the general reader put each of them.
 
 use std::ops::Range;
 
 use super::{
-    objects::Slot,
-    prefixes::{Literal, NONE},
+    objects::FieldSlot,
+    prefixes::{NONE, ShortLiteral},
     tape::{Tape, plain_scalar},
 };
 
@@ -16,25 +17,25 @@ const OBJECT_BYTES_MAX: usize = 32 << 10;
 const SLOTS_MAX: usize = 1024;
 /// An object that fits a layout earns one credit, and each layout that was tried before costs one.
 const CREDIT_MAX: usize = 128;
-/// The cost of an object that fits none.
+/// An object that fits no layout has tried them all, and is then scanned again to learn its own.
 const MISS_COST: usize = 8;
 /// When the credit is used up, this many objects are left to the general reader.
 const PAUSE_OBJECTS: usize = 4096;
 
 /// The layouts of recent objects, the more frequent ones first.
 #[derive(Default)]
-pub struct Layouts {
-    all: Vec<Layout>,
+pub struct LayoutCache {
+    all: Vec<ObjectLayout>,
     used_credit: usize,
     paused_objects: usize,
     #[cfg(test)]
     pub misses: usize,
 }
 
-impl Layouts {
+impl LayoutCache {
     /// Consumes the object that the tape stands at and appends its slots, if it fits a layout.
     #[inline]
-    pub fn read(&mut self, tape: &mut Tape<'_>, slots: &mut Vec<Slot>) -> bool {
+    pub fn read(&mut self, tape: &mut Tape<'_>, slots: &mut Vec<FieldSlot>) -> bool {
         let first = slots.len();
         for (index, layout) in self.all.iter().enumerate() {
             slots.extend_from_slice(&layout.slots);
@@ -56,7 +57,7 @@ impl Layouts {
 
     /// Remembers the layout of a valid `object` in `bytes`, for which the general reader has made `slots`.
     #[inline]
-    pub fn learn(&mut self, bytes: &[u8], object: Range<usize>, slots: &[Slot]) {
+    pub fn learn(&mut self, bytes: &[u8], object: Range<usize>, slots: &[FieldSlot]) {
         if self.paused_objects > 0 {
             self.paused_objects -= 1;
             return;
@@ -65,7 +66,7 @@ impl Layouts {
         {
             self.misses += 1;
         }
-        if let Some(layout) = Layout::of(bytes, object, slots) {
+        if let Some(layout) = ObjectLayout::of(bytes, object, slots) {
             self.all.truncate(LAYOUTS_MAX - 1);
             self.all.push(layout);
         }
@@ -82,27 +83,27 @@ impl Layouts {
     }
 }
 
-struct Layout {
+struct ObjectLayout {
     steps: Vec<LayoutStep>,
-    slots: Vec<Slot>,
+    slots: Vec<FieldSlot>,
 }
 
-/// A literal, and the scalar that may follow it.
+/// The text between two scalars takes several steps if it is long. Only the last of them has a scalar.
 struct LayoutStep {
-    literal: Literal,
+    literal: ShortLiteral,
     length: u8,
     has_scalar: bool,
     /// `NONE` if no column reads the scalar.
     slot: usize,
 }
 
-impl Layout {
+impl ObjectLayout {
     /// Returns `None` for an object with arrays, maps or scalars that are not plain.
     #[cold]
-    fn of(bytes: &[u8], object: Range<usize>, slots: &[Slot]) -> Option<Self> {
+    fn of(bytes: &[u8], object: Range<usize>, slots: &[FieldSlot]) -> Option<Self> {
         if object.len() > OBJECT_BYTES_MAX
             || slots.len() > SLOTS_MAX
-            || slots.iter().any(|slot| matches!(slot, Slot::Tokens(_)))
+            || slots.iter().any(|slot| matches!(slot, FieldSlot::Tokens(_)))
         {
             return None;
         }
@@ -118,10 +119,13 @@ impl Layout {
             let is_key = bytes[end..].trim_ascii_start().starts_with(b":");
             if !is_key {
                 layout.push_literal(&bytes[literal_start..position]);
-                let is_its = |slot: &Slot| matches!(slot, Slot::Scalar { start, .. } if *start == text.start);
+                let holds_text = |slot: &FieldSlot| match slot {
+                    FieldSlot::Scalar { start, .. } => *start == text.start,
+                    _ => false,
+                };
                 let step = layout.steps.last_mut()?;
                 step.has_scalar = true;
-                step.slot = slots.iter().position(is_its).unwrap_or(NONE);
+                step.slot = slots.iter().position(holds_text).unwrap_or(NONE);
                 literal_start = end;
             }
             position = end;
@@ -131,15 +135,15 @@ impl Layout {
     }
 
     fn push_literal(&mut self, text: &[u8]) {
-        for part in text.chunks(Literal::BYTES_MAX) {
-            let literal = Literal::new(part);
+        for part in text.chunks(ShortLiteral::BYTES_MAX) {
+            let literal = ShortLiteral::new(part);
             self.steps.push(LayoutStep { literal, length: part.len() as u8, has_scalar: false, slot: NONE });
         }
     }
 
     /// Returns the end of the object at `position`, if it has this layout.
     #[inline(never)]
-    fn read(&self, bytes: &[u8], mut position: usize, slots: &mut [Slot]) -> Option<usize> {
+    fn read(&self, bytes: &[u8], mut position: usize, slots: &mut [FieldSlot]) -> Option<usize> {
         for step in &self.steps {
             if !step.literal.begins(bytes.get(position..)?.first_chunk()?) {
                 return None;
@@ -148,7 +152,7 @@ impl Layout {
             if step.has_scalar {
                 let (kind, text, end) = plain_scalar(bytes, position)?;
                 if let Some(slot) = slots.get_mut(step.slot) {
-                    *slot = Slot::Scalar { kind, start: text.start, end: text.end };
+                    *slot = FieldSlot::Scalar { kind, start: text.start, end: text.end };
                 }
                 position = end;
             }

@@ -1,7 +1,7 @@
 //! JSON objects as rows, with fields matched to columns by name.
 //!
-//! One pass over some objects finds each column's value, and the values are then appended column by column. Arrays,
-//! maps and unusual scalars go through a tape of tokens.
+//! One pass over some objects finds each column's value, and the values are then appended column by column.
+//! Arrays, maps and unusual scalars go through a tape of tokens.
 
 mod value;
 mod tape;

@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, FieldRef, Fields};
 
 use super::{
     keys::{Keys, Named},
-    prefixes::{NONE, Prefixes},
+    prefixes::{NONE, PrefixCache},
     tape::{Tape, plain_scalar},
     value::Kind,
 };
@@ -19,7 +19,7 @@ const REPEATED_BYTES_MAX: usize = 1 << 18;
 
 /// What an object has for a column.
 #[derive(Clone, Copy)]
-pub enum Slot {
+pub enum FieldSlot {
     Missing,
     /// A part of the text, without quotes or escapes.
     Scalar {
@@ -37,11 +37,12 @@ pub enum Slot {
 pub struct ObjectReader {
     /// For each column, its reader if it is a `ROW`.
     pub nested: Vec<Option<ObjectReader>>,
-    pub prefixes: Prefixes,
+    pub prefixes: PrefixCache,
     /// `None` for objects that no column reads.
     keys: Option<Keys>,
     unread: Option<Box<ObjectReader>>,
-    /// The last unread array. The schema in each record of Kafka Connect is mostly one, and is always the same.
+    /// The last unread array. The schema in each record of Kafka Connect is mostly one, and is always the
+    /// same.
     unread_array: Vec<u8>,
     /// The number of objects around a value.
     level: usize,
@@ -64,7 +65,7 @@ impl ObjectReader {
     fn without_columns(level: usize) -> Self {
         Self {
             nested: Vec::new(),
-            prefixes: Prefixes::default(),
+            prefixes: PrefixCache::default(),
             keys: None,
             unread: None,
             unread_array: Vec::new(),
@@ -77,15 +78,15 @@ impl ObjectReader {
     pub fn read(
         &mut self,
         tape: &mut Tape<'_>,
-        slots: &mut Vec<Slot>,
+        slots: &mut Vec<FieldSlot>,
         bad_values: &mut BadValues,
     ) -> Result<(), String> {
         self.prefixes.trim();
         let first = slots.len();
-        slots.extend(self.nested.iter().map(|_| Slot::Missing));
+        slots.extend(self.nested.iter().map(|_| FieldSlot::Missing));
         if self.nested.is_empty() && self.keys.is_some() {
             // No two objects may start at the same slot.
-            slots.push(Slot::Missing);
+            slots.push(FieldSlot::Missing);
         }
         let mut last = NONE;
         loop {
@@ -101,9 +102,10 @@ impl ObjectReader {
         Ok(())
     }
 
-    /// Consumes expected prefixes with plain scalars. Returns whether it has stopped before the value of `last`.
+    /// Consumes expected prefixes with plain scalars. Returns whether it has stopped before the value of
+    /// `last`.
     #[inline(always)]
-    fn read_expected(&mut self, tape: &mut Tape<'_>, slots: &mut [Slot], last: &mut usize) -> bool {
+    fn read_expected(&mut self, tape: &mut Tape<'_>, slots: &mut [FieldSlot], last: &mut usize) -> bool {
         let bytes = tape.whole().as_bytes();
         let limit = tape.end();
         let prefixes = &self.prefixes.all[..];
@@ -120,8 +122,8 @@ impl ObjectReader {
                 return true;
             }
             if let Named::Exactly(column) | Named::InOtherCase(column) = prefix.named {
-                let Some(free @ Slot::Missing) = slots.get_mut(column) else { return true };
-                *free = Slot::Scalar { kind, start: text.start, end: text.end };
+                let Some(free @ FieldSlot::Missing) = slots.get_mut(column) else { return true };
+                *free = FieldSlot::Scalar { kind, start: text.start, end: text.end };
             }
             position = end;
             expected = prefix.next;
@@ -152,35 +154,35 @@ impl ObjectReader {
     fn read_value(
         &mut self,
         tape: &mut Tape<'_>,
-        slots: &mut Vec<Slot>,
+        slots: &mut Vec<FieldSlot>,
         first: usize,
         named: Named,
         bad_values: &mut BadValues,
     ) -> Result<(), String> {
         let column = match named {
             Named::Exactly(column) => column,
-            Named::InOtherCase(column) if matches!(slots[first + column], Slot::Missing) => column,
+            Named::InOtherCase(column) if matches!(slots[first + column], FieldSlot::Missing) => column,
             _ => return self.skip_value(tape, slots, bad_values),
         };
         let slot = first + column;
-        if let Slot::Row(distance) = slots[slot] {
-            slots[slot] = Slot::Missing;
+        if let FieldSlot::Row(distance) = slots[slot] {
+            slots[slot] = FieldSlot::Missing;
             remove_nested(slots, first..first + self.nested.len(), slot + distance);
         }
         if let Some(nested) = &mut self.nested[column]
             && tape.is_at(b'{')
         {
-            slots[slot] = Slot::Row(slots.len() - slot);
+            slots[slot] = FieldSlot::Row(slots.len() - slot);
             return nested.read(tape, slots, bad_values);
         }
         if let Some((kind, text, end)) = plain_scalar(tape.whole().as_bytes(), tape.position)
             && end <= tape.end()
         {
-            slots[slot] = Slot::Scalar { kind, start: text.start, end: text.end };
+            slots[slot] = FieldSlot::Scalar { kind, start: text.start, end: text.end };
             tape.position = end;
             return Ok(());
         }
-        slots[slot] = Slot::Tokens(tape.tokens.len());
+        slots[slot] = FieldSlot::Tokens(tape.tokens.len());
         tape.value(self.level)
     }
 
@@ -188,7 +190,7 @@ impl ObjectReader {
     fn skip_value(
         &mut self,
         tape: &mut Tape<'_>,
-        slots: &mut Vec<Slot>,
+        slots: &mut Vec<FieldSlot>,
         bad_values: &mut BadValues,
     ) -> Result<(), String> {
         if tape.is_at(b'{') && self.level < UNREAD_LEVELS_MAX {
@@ -212,15 +214,15 @@ impl ObjectReader {
 
 /// Removes the object at `start`, whose key the `parent` repeats, so that repetitions take no memory.
 #[cold]
-fn remove_nested(slots: &mut Vec<Slot>, parent: Range<usize>, start: usize) {
+fn remove_nested(slots: &mut Vec<FieldSlot>, parent: Range<usize>, start: usize) {
     let later = parent.filter_map(|slot| match slots[slot] {
-        Slot::Row(distance) if slot + distance > start => Some((slot + distance, slot)),
+        FieldSlot::Row(distance) if slot + distance > start => Some((slot + distance, slot)),
         _ => None,
     });
     let later: Vec<_> = later.collect();
     let end = later.iter().min().map_or(slots.len(), |(first, _)| *first);
     slots.drain(start..end);
     for (first, slot) in later {
-        slots[slot] = Slot::Row(first - (end - start) - slot);
+        slots[slot] = FieldSlot::Row(first - (end - start) - slot);
     }
 }

@@ -1,7 +1,7 @@
 //! Predicts the keys of objects.
 //!
-//! A key is usually followed by the same key as last time. So the text between two values is compared with the
-//! expected one, and only a key that differs is parsed and looked up.
+//! A key is usually followed by the same key as last time. So the text between two values is compared with
+//! the expected one, and only a key that differs is parsed and looked up.
 
 use datafusion::common::HashMap;
 use thalweg_plan::lanes::{equal_any, first};
@@ -14,13 +14,13 @@ const BYTES_MAX: usize = 1 << 20;
 pub const NONE: usize = usize::MAX;
 
 /// A short text that is compared in one step.
-pub struct Literal {
+pub struct ShortLiteral {
     bytes: [u8; Self::BYTES_MAX],
     /// A bit for each byte behind its end.
     padding: u32,
 }
 
-impl Literal {
+impl ShortLiteral {
     pub const BYTES_MAX: usize = 32;
 
     /// Keeps only the start of a longer text.
@@ -35,15 +35,15 @@ impl Literal {
 }
 
 /// The text from the start of an object, or from the end of a value, to the next value: `,"name":`.
-pub struct Prefix {
-    head: Literal,
+pub struct ValuePrefix {
+    head: ShortLiteral,
     text: Box<[u8]>,
     pub named: Named,
     /// The prefix that last followed this one's value.
     pub next: usize,
 }
 
-impl Prefix {
+impl ValuePrefix {
     /// Returns the end of the prefix if it stands at `start`. It is not found in the last 32 bytes.
     #[inline(always)]
     pub fn end_in(&self, bytes: &[u8], start: usize) -> Option<usize> {
@@ -60,8 +60,8 @@ impl Prefix {
 
 /// The prefixes that the objects of one row type had.
 #[derive(Default)]
-pub struct Prefixes {
-    pub all: Vec<Prefix>,
+pub struct PrefixCache {
+    pub all: Vec<ValuePrefix>,
     /// The prefix that the last object began with.
     pub first: usize,
     by_text: HashMap<Box<[u8]>, usize>,
@@ -71,7 +71,7 @@ pub struct Prefixes {
     pub misses: usize,
 }
 
-impl Prefixes {
+impl PrefixCache {
     /// Returns the index of `text`, and expects it after the prefix `last` from now on.
     pub fn learn(&mut self, last: usize, text: &[u8], look_up: impl FnOnce() -> Named) -> usize {
         #[cfg(test)]
@@ -79,13 +79,13 @@ impl Prefixes {
             self.misses += 1;
         }
         let index = self.by_text.get(text).copied().unwrap_or_else(|| {
-            self.all.push(Prefix {
-                head: Literal::new(text),
+            self.all.push(ValuePrefix {
+                head: ShortLiteral::new(text),
                 text: text.into(),
                 named: look_up(),
                 next: NONE,
             });
-            self.bytes += size_of::<Prefix>() + 2 * text.len();
+            self.bytes += size_of::<ValuePrefix>() + 2 * text.len();
             self.by_text.insert(text.into(), self.all.len() - 1);
             self.all.len() - 1
         });

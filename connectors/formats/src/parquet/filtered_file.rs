@@ -1,7 +1,7 @@
 //! Opens the files of a scan that applies conditions itself.
 //!
-//! Our decoder reads a file if it can. DataFusion reads the others, and the conditions are then applied to its
-//! batches.
+//! Our decoder reads a file if it can. DataFusion reads the others, and the conditions are then applied to
+//! its batches.
 
 use std::{
     collections::HashMap,
@@ -66,7 +66,8 @@ pub struct Pushdown {
     pub conditions: Vec<Condition>,
     /// The columns of that scan which are returned.
     pub kept: Vec<usize>,
-    /// The first key of a Top-N above the scan, as a column of DataFusion's scan, if rows may come in any order.
+    /// The first key of a Top-N above the scan, as a column of DataFusion's scan, if rows may come in any
+    /// order.
     pub top_n_key: Option<(usize, SortOptions)>,
 }
 
@@ -91,7 +92,8 @@ pub struct FilteredFiles {
     /// These count what statistics have ruled out.
     pub skipped_splits: Count,
     pub skipped_groups: Count,
-    /// Starts empty. To adapt the scan to a small file costs as much as to decode it, and most files are alike.
+    /// Starts empty. To adapt the scan to a small file costs as much as to decode it, and most files are
+    /// alike.
     pub last_adapted: Mutex<Option<Arc<AdaptedScan>>>,
 }
 
@@ -206,7 +208,8 @@ impl FilteredFiles {
         mut decoder: Decoder,
     ) -> Batches {
         async_try_stream(|mut output| async move {
-            // After a row group without a passing row, the chunks that no condition reads wait for such a row.
+            // After a row group without a passing row, the chunks that no condition reads wait for such a
+            // row.
             let mut has_passed = true;
             while let Some(group) = groups.next() {
                 let ranges = decoder.ranges(group)?;

@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use arrow::datatypes::{FieldRef, Schema};
 use parquet::file::metadata::ParquetMetaData;
 
-/// Returns the leaf and the field of each column of `stored` that is not nested. Of equal names, the first counts.
+/// Returns the leaf and the field of each column of `stored` that is not nested. Of equal names, the first
+/// counts.
 pub fn by_name<'a>(footer: &ParquetMetaData, stored: &'a Schema) -> HashMap<&'a str, (usize, &'a FieldRef)> {
     let schema = footer.file_metadata().schema_descr();
     let mut leaves = HashMap::with_capacity(stored.fields().len());

@@ -10,7 +10,7 @@ use thalweg_plan::lanes::prefetch;
 
 use super::{
     compression::Decompressor,
-    records::{Batch, Location, Span, varint},
+    records::{FetchedBatch, NullableRange, RecordLocation, varint},
 };
 
 pub const NO_TIMESTAMP: i64 = -1;
@@ -53,7 +53,7 @@ pub fn end_of(log: &[u8]) -> Option<(i64, Option<i32>)> {
 
 /// A record batch, or a message, which holds further messages if it is compressed.
 pub(super) struct LogEntry {
-    pub batch: Batch,
+    pub batch: FetchedBatch,
     /// Where the next record begins in the batch's bytes.
     pub position: usize,
     pub records_left: usize,
@@ -74,7 +74,7 @@ impl LogEntry {
         let append_time_ms = (header.attributes.timestamp_type == TimestampType::LogAppendTime)
             .then_some(header.max_timestamp);
         let entry = Self {
-            batch: Batch { bytes, leader_epoch: Some(header.partition_leader_epoch), append_time_ms },
+            batch: FetchedBatch { bytes, leader_epoch: Some(header.partition_leader_epoch), append_time_ms },
             position: 0,
             records_left: header.records_count as usize,
             end_offset: header.last_offset().checked_add(1)?,
@@ -102,7 +102,7 @@ impl LogEntry {
         let append_time_ms = (is_format_1 && attributes & LOG_APPEND_TIME != 0).then_some(outer.timestamp_ms);
         let records_left = entries(&bytes).count();
         Some(Self {
-            batch: Batch { bytes, leader_epoch: None, append_time_ms },
+            batch: FetchedBatch { bytes, leader_epoch: None, append_time_ms },
             position: 0,
             records_left,
             end_offset: outer.offset.checked_add(1)?,
@@ -113,7 +113,7 @@ impl LogEntry {
 
     /// Locates the next record. `batch` is the entry's number in its group.
     #[inline(always)]
-    pub fn next_record(&mut self, batch: u32) -> Option<Location> {
+    pub fn next_record(&mut self, batch: u32) -> Option<RecordLocation> {
         let bytes = &self.batch.bytes;
         (0..PREFETCH_LINES).for_each(|line| prefetch(bytes, self.position + PREFETCH_BYTES + 64 * line));
         let mut location = match self.base_timestamp_ms {
@@ -135,20 +135,20 @@ impl LogEntry {
 }
 
 #[inline(always)]
-fn record(bytes: &[u8], mut position: usize, batch: u32, base_ms: i64) -> Option<Location> {
+fn record(bytes: &[u8], mut position: usize, batch: u32, base_ms: i64) -> Option<RecordLocation> {
     let length = u32::try_from(varint(bytes, &mut position)?).ok()?;
     let bytes = bytes.get(..position + length as usize)?;
     // A record's attributes are unused.
     position += 1;
     let timestamp_ms = base_ms.saturating_add(varint(bytes, &mut position)?);
     let offset = varint(bytes, &mut position)?;
-    let key = Span::take_prefixed(bytes, &mut position)?;
-    let value = Span::take_prefixed(bytes, &mut position)?;
-    Some(Location { offset, timestamp_ms, batch, key, value, end: bytes.len() as u32 })
+    let key = NullableRange::take_prefixed(bytes, &mut position)?;
+    let value = NullableRange::take_prefixed(bytes, &mut position)?;
+    Some(RecordLocation { offset, timestamp_ms, batch, key, value, end: bytes.len() as u32 })
 }
 
 /// Locates a message of format 0 or 1, and also returns its attributes.
-fn message(bytes: &[u8], start: usize, batch: u32) -> Option<(u8, Location)> {
+fn message(bytes: &[u8], start: usize, batch: u32) -> Option<(u8, RecordLocation)> {
     let mut rest = first(bytes.get(start..)?)?;
     let bytes = &bytes[..start + rest.len()];
     let offset = rest.try_get_i64().ok()?;
@@ -163,8 +163,11 @@ fn message(bytes: &[u8], start: usize, batch: u32) -> Option<(u8, Location)> {
     let mut nullable = || {
         let length = bytes.get(position..)?.try_get_i32().ok()?;
         position += 4;
-        Span::take(bytes, &mut position, length.into())
+        NullableRange::take(bytes, &mut position, length.into())
     };
     let end = bytes.len() as u32;
-    Some((attributes, Location { offset, timestamp_ms, batch, key: nullable()?, value: nullable()?, end }))
+    Some((
+        attributes,
+        RecordLocation { offset, timestamp_ms, batch, key: nullable()?, value: nullable()?, end },
+    ))
 }

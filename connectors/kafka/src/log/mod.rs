@@ -1,7 +1,7 @@
 //! Finds the records in the fetched bytes of a partition, without copying them.
 //!
-//! Brokers return the log as it was stored: record batches, and the message sets of Kafka before 0.11. Both are
-//! called entries here.
+//! Brokers return the log as it was stored: record batches, and the message sets of Kafka before 0.11. Both
+//! are called entries here.
 
 mod compression;
 mod records;
@@ -21,11 +21,12 @@ use self::entry::LogEntry;
 pub use self::{
     compression::Decompressor,
     entry::{NO_TIMESTAMP, end_of},
-    records::{Record, Records},
+    records::{RecordGroup, RecordView},
 };
 use crate::client::failed;
 
-/// Records are decoded in groups of this size, while their checksum or decompression has left them in the cache.
+/// Records are decoded in groups of this size, while their checksum or decompression has left them in the
+/// cache.
 const GROUP_BYTES: usize = 1 << 20;
 
 /// The unread part of what one fetch has returned for one partition.
@@ -64,11 +65,12 @@ impl FetchedLog {
     }
 
     /// Takes the next group of at most `count` records. Those before a damaged entry come before its error.
-    pub fn take(&mut self, count: usize, decompressor: &mut Decompressor) -> Result<Records> {
+    pub fn take(&mut self, count: usize, decompressor: &mut Decompressor) -> Result<RecordGroup> {
         if self.is_damaged {
             return Err(damaged(&self.partition, self.offsets.start));
         }
-        let mut records = Records::new(Arc::clone(&self.partition), count.min(self.offsets_left() as usize));
+        let mut records =
+            RecordGroup::new(Arc::clone(&self.partition), count.min(self.offsets_left() as usize));
         self.is_damaged = self.fill(&mut records, count, decompressor).is_none();
         Ok(records)
     }
@@ -77,7 +79,12 @@ impl FetchedLog {
         u64::try_from(self.offsets.end.saturating_sub(self.offsets.start)).unwrap_or(0)
     }
 
-    fn fill(&mut self, records: &mut Records, count: usize, decompressor: &mut Decompressor) -> Option<()> {
+    fn fill(
+        &mut self,
+        records: &mut RecordGroup,
+        count: usize,
+        decompressor: &mut Decompressor,
+    ) -> Option<()> {
         let mut group_bytes = 0;
         while !self.offsets.is_empty() && records.len() < count && group_bytes < GROUP_BYTES {
             let mut entry = match self.current.take() {

@@ -6,15 +6,15 @@ use bytes::Bytes;
 use krafka::consumer::{ConsumerRecord, TopicPartition};
 
 /// Records in the order of their offsets.
-pub struct Records {
+pub struct RecordGroup {
     pub partition: Arc<TopicPartition>,
-    batches: Vec<Batch>,
-    locations: Vec<Location>,
+    batches: Vec<FetchedBatch>,
+    locations: Vec<RecordLocation>,
 }
 
 /// What the records of one entry share.
 #[derive(Clone)]
-pub(super) struct Batch {
+pub(super) struct FetchedBatch {
     pub bytes: Bytes,
     /// Message sets have none.
     pub leader_epoch: Option<i32>,
@@ -22,25 +22,25 @@ pub(super) struct Batch {
     pub append_time_ms: Option<i64>,
 }
 
-pub(super) struct Location {
+pub(super) struct RecordLocation {
     pub offset: i64,
     pub timestamp_ms: i64,
     pub batch: u32,
-    pub key: Span,
-    pub value: Span,
+    pub key: NullableRange,
+    pub value: NullableRange,
     /// The headers lie between the value and this position.
     pub end: u32,
 }
 
 /// A nullable range of bytes.
 #[derive(Clone, Copy)]
-pub(super) struct Span {
+pub(super) struct NullableRange {
     start: u32,
     /// Negative for NULL.
     length: i32,
 }
 
-impl Span {
+impl NullableRange {
     /// Moves `position` past `length` bytes. Returns `None` if `bytes` ends before.
     #[inline]
     pub fn take(bytes: &[u8], position: &mut usize, length: i64) -> Option<Self> {
@@ -81,18 +81,18 @@ pub(super) fn varint(bytes: &[u8], position: &mut usize) -> Option<i64> {
     None
 }
 
-impl Records {
+impl RecordGroup {
     pub(super) fn new(partition: Arc<TopicPartition>, capacity: usize) -> Self {
         Self { partition, batches: Vec::new(), locations: Vec::with_capacity(capacity) }
     }
 
-    pub(super) fn add_batch(&mut self, batch: Batch) -> u32 {
+    pub(super) fn add_batch(&mut self, batch: FetchedBatch) -> u32 {
         self.batches.push(batch);
         self.batches.len() as u32 - 1
     }
 
     #[inline]
-    pub(super) fn push(&mut self, location: Location) {
+    pub(super) fn push(&mut self, location: RecordLocation) {
         self.locations.push(location);
     }
 
@@ -105,26 +105,26 @@ impl Records {
     }
 
     #[inline]
-    pub fn get(&self, index: usize) -> Record<'_> {
+    pub fn get(&self, index: usize) -> RecordView<'_> {
         let location = &self.locations[index];
-        Record { location, batch: &self.batches[location.batch as usize] }
+        RecordView { location, batch: &self.batches[location.batch as usize] }
     }
 
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = Record<'_>> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = RecordView<'_>> {
         (0..self.len()).map(|index| self.get(index))
     }
 
     /// Returns the keys that are not NULL.
     pub fn keys(&self) -> Vec<&[u8]> {
         let mut keys = Vec::with_capacity(self.len());
-        keys.extend(self.iter().filter_map(Record::key));
+        keys.extend(self.iter().filter_map(RecordView::key));
         keys
     }
 
     /// Returns the values that are not NULL.
     pub fn values(&self) -> Vec<&[u8]> {
         let mut values = Vec::with_capacity(self.len());
-        values.extend(self.iter().filter_map(Record::value));
+        values.extend(self.iter().filter_map(RecordView::value));
         values
     }
 
@@ -145,14 +145,13 @@ impl Records {
     }
 }
 
-/// A view of one record.
 #[derive(Clone, Copy)]
-pub struct Record<'a> {
-    batch: &'a Batch,
-    location: &'a Location,
+pub struct RecordView<'a> {
+    batch: &'a FetchedBatch,
+    location: &'a RecordLocation,
 }
 
-impl<'a> Record<'a> {
+impl<'a> RecordView<'a> {
     #[inline]
     pub fn key(self) -> Option<&'a [u8]> {
         self.location.key.of(&self.batch.bytes)
@@ -184,8 +183,11 @@ impl<'a> Record<'a> {
         let bytes = &self.batch.bytes[..self.location.end as usize];
         let mut position = self.location.value.end();
         (0..varint(bytes, &mut position).unwrap_or(0)).map_while(move |_| {
-            let name = Span::take_prefixed(bytes, &mut position)?.of(bytes)?;
-            Some((String::from_utf8_lossy(name), Span::take_prefixed(bytes, &mut position)?.of(bytes)))
+            let name = NullableRange::take_prefixed(bytes, &mut position)?.of(bytes)?;
+            Some((
+                String::from_utf8_lossy(name),
+                NullableRange::take_prefixed(bytes, &mut position)?.of(bytes),
+            ))
         })
     }
 }

@@ -52,7 +52,7 @@ fn open(offsets: Range<i64>, bytes: &[u8], aborted: &[(i64, i64)]) -> FetchedLog
     FetchedLog::new(Arc::new(TopicPartition::new("t", 0)), offsets, bytes.to_vec().into(), aborted.collect())
 }
 
-fn take(log: &mut FetchedLog) -> Records {
+fn take(log: &mut FetchedLog) -> RecordGroup {
     log.take(1_000, &mut Decompressor::default()).unwrap()
 }
 

@@ -31,7 +31,7 @@ use tokio::{
 };
 
 use self::{
-    partition::{Partition, Step},
+    partition::{NextRequest, PartitionState},
     requests::FetchSettings,
 };
 use crate::{
@@ -44,14 +44,14 @@ use crate::{
 };
 
 /// A message from the poller to the reader. Both number the partitions in the order of their ranges.
-pub enum Fetched {
+pub enum PollerMessage {
     /// Newly discovered partitions, whose records will follow.
     Discovered(Vec<Range>),
     /// One broker's response. `lag` is the number of offsets after it, once every partition has answered.
     Logs { logs: Vec<SplitLog>, lag: Option<u64> },
 }
 
-/// What was fetched for the partition with the number `split`.
+/// One partition's part of a fetch response.
 pub struct SplitLog {
     pub split: usize,
     /// Travels with the offsets, so that a checkpoint never pairs those of one topic with the id of another.
@@ -59,8 +59,8 @@ pub struct SplitLog {
     pub log: FetchedLog,
 }
 
-/// The partitions that have no more records or keep failing, by their numbers. Each has its offset, and the time
-/// for which it is known to have had no records.
+/// The partitions that have no more records or keep failing, by their numbers. Each has its offset, and the
+/// time for which it is known to have had no records.
 pub type IdleOffsets = Arc<Mutex<BTreeMap<usize, (i64, Duration)>>>;
 
 /// Fetches from the brokers and forwards their responses over a channel.
@@ -70,10 +70,11 @@ pub struct Poller {
     settings: FetchSettings,
     /// The subtask to discover partitions for. `None` disables discovery.
     subtask: Option<Subtask>,
-    partitions: Vec<Partition>,
+    partitions: Vec<PartitionState>,
     numbers: HashMap<TopicPartition, usize>,
-    /// Requests share connections with offset commits, so they must go on while the poller waits for the reader.
-    running: JoinSet<Completed>,
+    /// Requests share connections with offset commits, so they must go on while the poller waits for the
+    /// reader.
+    running: JoinSet<PollerEvent>,
     /// The brokers with a fetch under way.
     fetching: BTreeSet<i32>,
     /// The broker that has just returned all its records.
@@ -85,7 +86,7 @@ pub struct Poller {
 }
 
 /// The outcome of something that the poller has waited for.
-enum Completed {
+enum PollerEvent {
     Fetch {
         broker: i32,
         numbers: Vec<usize>,
@@ -128,7 +129,7 @@ impl Poller {
     }
 
     /// Runs until the receiver is dropped. An error is the channel's last message.
-    pub fn spawn(mut self, sender: mpsc::Sender<Result<Fetched>>) {
+    pub fn spawn(mut self, sender: mpsc::Sender<Result<PollerMessage>>) {
         tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -146,7 +147,8 @@ impl Poller {
                 unknown.push(self.partitions.len());
             }
             self.numbers.insert(range.partition.clone(), self.partitions.len());
-            self.partitions.push(Partition::new(range, topics::id(&self.client, &range.partition.topic)));
+            self.partitions
+                .push(PartitionState::new(range, topics::id(&self.client, &range.partition.topic)));
         }
         if !unknown.is_empty() {
             self.refresh_metadata(unknown);
@@ -154,16 +156,17 @@ impl Poller {
     }
 
     /// Returns once nothing is left to fetch or to discover.
-    async fn run(&mut self, sender: &mpsc::Sender<Result<Fetched>>) -> Result<()> {
+    async fn run(&mut self, sender: &mpsc::Sender<Result<PollerMessage>>) -> Result<()> {
         self.schedule_discovery();
         let mut reported_lag = None;
         loop {
-            let lag = self.partitions.iter().map(Partition::lag).sum();
+            let lag = self.partitions.iter().map(PartitionState::lag).sum();
             if !self.logs.is_empty() || lag != reported_lag {
                 reported_lag = lag;
                 let sending = Instant::now();
                 // A send fails only if the reader was dropped, which ends this task.
-                let _ = sender.send(Ok(Fetched::Logs { logs: std::mem::take(&mut self.logs), lag })).await;
+                let _ =
+                    sender.send(Ok(PollerMessage::Logs { logs: std::mem::take(&mut self.logs), lag })).await;
                 let blocked = sending.elapsed();
                 self.partitions
                     .iter_mut()
@@ -172,7 +175,7 @@ impl Poller {
             self.send_requests().await?;
             let Some(completed) = self.running.join_next().await else { return Ok(()) };
             match completed.map_err(|error| Error::Internal(format!("a request to Kafka failed: {error}")))? {
-                Completed::Fetch { broker, numbers, response, received } => {
+                PollerEvent::Fetch { broker, numbers, response, received } => {
                     self.fetching.remove(&broker);
                     self.release(&numbers);
                     match response {
@@ -180,19 +183,19 @@ impl Poller {
                         Err(error) => self.retry_or_fail(numbers, error).await?,
                     }
                 }
-                Completed::Validation { number, leader_epoch, end } => match end {
+                PollerEvent::Validation { number, leader_epoch, end } => match end {
                     Ok(end) => self.handle_validation(number, leader_epoch, end)?,
                     Err(error) => self.retry_or_fail(vec![number], error).await?,
                 },
-                Completed::Recreation { number, topic_id } => {
+                PollerEvent::Recreation { number, topic_id } => {
                     self.handle_recreation(number, topic_id).await?
                 }
-                Completed::MetadataRefresh { numbers } => self.release(&numbers),
-                Completed::DiscoveryInterval(subtask) => {
+                PollerEvent::MetadataRefresh { numbers } => self.release(&numbers),
+                PollerEvent::DiscoveryInterval(subtask) => {
                     let found = self.discover(subtask).await?;
                     if !found.is_empty() {
                         self.add_ranges(&found);
-                        let _ = sender.send(Ok(Fetched::Discovered(found))).await;
+                        let _ = sender.send(Ok(PollerMessage::Discovered(found))).await;
                     }
                     self.schedule_discovery();
                 }
@@ -219,17 +222,17 @@ impl Poller {
                 Some(partition.step(topic.topic_id, topic.leader(index)?, topic.leader_epoch(index)))
             }) {
                 None => leaderless.push(number),
-                Some(Step::Fetch { broker }) if self.fetching.contains(&broker) => continue,
-                Some(Step::Fetch { broker }) => by_broker.entry(broker).or_default().push(number),
-                Some(Step::Reset { topic_id }) => {
-                    self.running.spawn(async move { Completed::Recreation { number, topic_id } });
+                Some(NextRequest::Fetch { broker }) if self.fetching.contains(&broker) => continue,
+                Some(NextRequest::Fetch { broker }) => by_broker.entry(broker).or_default().push(number),
+                Some(NextRequest::Reset { topic_id }) => {
+                    self.running.spawn(async move { PollerEvent::Recreation { number, topic_id } });
                 }
-                Some(Step::Validate { fetched_epoch, leader_epoch }) => {
+                Some(NextRequest::Validate { fetched_epoch, leader_epoch }) => {
                     let kafka = self.client.kafka.clone();
                     let id = Arc::clone(&partition.id);
                     self.running.spawn(async move {
                         let end = requests::end_of_epoch(&kafka, id, fetched_epoch, leader_epoch).await;
-                        Completed::Validation { number, leader_epoch, end }
+                        PollerEvent::Validation { number, leader_epoch, end }
                     });
                 }
             }
@@ -260,7 +263,7 @@ impl Poller {
                 sleep_until(due).await;
             }
             let response = requests::fetch(&kafka, broker, &request).await;
-            Completed::Fetch { broker, numbers, response, received: Instant::now() }
+            PollerEvent::Fetch { broker, numbers, response, received: Instant::now() }
         });
     }
 
@@ -314,7 +317,7 @@ impl Poller {
         if let Some((interval, subtask)) = self.options.discovery_interval.zip(self.subtask) {
             self.running.spawn(async move {
                 sleep(interval).await;
-                Completed::DiscoveryInterval(subtask)
+                PollerEvent::DiscoveryInterval(subtask)
             });
         }
     }

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use krafka::{__private::protocol::FetchPartitionResponse, consumer::TopicPartition};
 use tokio::time::Instant;
 
-use super::{recovery::Retries, requests::FetchSettings};
+use super::{recovery::RetryTimer, requests::FetchSettings};
 use crate::{
     log::{self, FetchedLog},
     offsets::Range,
     topics::{NO_TOPIC_ID, TopicId},
 };
 
-pub struct Partition {
+pub struct PartitionState {
     pub id: Arc<TopicPartition>,
     /// The topic in which `next` is an offset.
     pub topic_id: Option<TopicId>,
@@ -36,12 +36,12 @@ pub struct Partition {
     /// Whether a request for the partition is under way.
     pub is_busy: bool,
     pub is_failing: bool,
-    pub retries: Retries,
+    pub retries: RetryTimer,
 }
 
 /// The request that a partition needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum NextRequest {
     Fetch {
         broker: i32,
     },
@@ -56,7 +56,7 @@ pub enum Step {
     },
 }
 
-impl Partition {
+impl PartitionState {
     pub fn new(range: &Range, topic_id: Option<TopicId>) -> Self {
         Self {
             id: Arc::new(range.partition.clone()),
@@ -72,7 +72,7 @@ impl Partition {
             served: None,
             is_busy: false,
             is_failing: false,
-            retries: Retries::new(Instant::now()),
+            retries: RetryTimer::new(Instant::now()),
         }
     }
 
@@ -95,21 +95,21 @@ impl Partition {
     }
 
     /// Decides on the next request, given the cluster's metadata.
-    pub fn step(&mut self, topic_id: TopicId, leader: i32, epoch: Option<i32>) -> Step {
+    pub fn step(&mut self, topic_id: TopicId, leader: i32, epoch: Option<i32>) -> NextRequest {
         if topic_id == NO_TOPIC_ID {
             self.topic_id = None;
         } else if self.next == 0 || self.topic_id.is_none() {
             self.topic_id = Some(topic_id);
         } else if ![self.topic_id, self.deleted_topic_id].contains(&Some(topic_id)) {
-            return Step::Reset { topic_id };
+            return NextRequest::Reset { topic_id };
         }
         if epoch != self.leader_epoch
             && let Some((fetched_epoch, leader_epoch)) = self.fetched_epoch.zip(epoch)
         {
-            return Step::Validate { fetched_epoch, leader_epoch };
+            return NextRequest::Validate { fetched_epoch, leader_epoch };
         }
         self.leader_epoch = epoch;
-        Step::Fetch { broker: self.replica.map_or(leader, |(replica, _)| replica) }
+        NextRequest::Fetch { broker: self.replica.map_or(leader, |(replica, _)| replica) }
     }
 
     /// Takes an answer without an error. Returns its complete entries, if they reach beyond the position.
@@ -120,7 +120,7 @@ impl Partition {
         now: Instant,
     ) -> Option<FetchedLog> {
         self.is_failing = false;
-        self.retries = Retries::new(now);
+        self.retries = RetryTimer::new(now);
         self.replica = match answer.preferred_read_replica {
             replica @ 0.. => Some((replica, now + settings.replica_lifetime)),
             _ => self.replica.filter(|(_, until)| now < *until),
@@ -143,7 +143,7 @@ impl Partition {
         self.next = offset.min(self.stop.unwrap_or(i64::MAX));
         self.fetched_epoch = None;
         self.is_failing = false;
-        self.retries = Retries::new(Instant::now());
+        self.retries = RetryTimer::new(Instant::now());
         FetchedLog::new(Arc::clone(&self.id), self.next..self.next, Bytes::new(), Vec::new())
     }
 }
@@ -155,15 +155,15 @@ mod tests {
     use super::*;
     use crate::properties::Properties;
 
-    fn partition() -> (Partition, FetchSettings) {
+    fn partition() -> (PartitionState, FetchSettings) {
         let range = Range { partition: TopicPartition::new("t", 0), start: 0, stop: None };
-        (Partition::new(&range, None), FetchSettings::of(&Properties::of(&Default::default()).unwrap()))
+        (PartitionState::new(&range, None), FetchSettings::of(&Properties::of(&Default::default()).unwrap()))
     }
 
     #[test]
     fn a_new_leader_is_asked_about_the_fetched_records() {
         let (mut partition, settings) = partition();
-        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), Step::Fetch { broker: 1 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), NextRequest::Fetch { broker: 1 });
         let mut batch = RecordBatch::new();
         batch.partition_leader_epoch = 3;
         let mut answer = FetchPartitionResponse::default();
@@ -172,13 +172,13 @@ mod tests {
         answer.high_watermark = 9;
         assert_eq!(partition.advance(answer, &settings, Instant::now()).unwrap().offsets, 0..1);
         assert_eq!(partition.lag(), Some(4));
-        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), Step::Fetch { broker: 1 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 1, Some(4)), NextRequest::Fetch { broker: 1 });
         assert_eq!(
             partition.step(NO_TOPIC_ID, 2, Some(5)),
-            Step::Validate { fetched_epoch: 3, leader_epoch: 5 }
+            NextRequest::Validate { fetched_epoch: 3, leader_epoch: 5 }
         );
         partition.seek(0);
-        assert_eq!(partition.step(NO_TOPIC_ID, 2, Some(5)), Step::Fetch { broker: 2 });
+        assert_eq!(partition.step(NO_TOPIC_ID, 2, Some(5)), NextRequest::Fetch { broker: 2 });
     }
 
     #[test]
@@ -189,7 +189,7 @@ mod tests {
             [(5, 0, false), (5, 1, false), (5, 9, false), (5, 2, true), (0, 2, false), (5, 2, false)]
         {
             partition.seek(offset);
-            assert_eq!(matches!(partition.step([id; 16], 1, None), Step::Reset { .. }), resets);
+            assert_eq!(matches!(partition.step([id; 16], 1, None), NextRequest::Reset { .. }), resets);
         }
     }
 
@@ -203,7 +203,7 @@ mod tests {
             let mut answer = FetchPartitionResponse::default();
             answer.preferred_read_replica = named;
             partition.advance(answer, &settings, now);
-            assert_eq!(partition.step(NO_TOPIC_ID, 1, None), Step::Fetch { broker });
+            assert_eq!(partition.step(NO_TOPIC_ID, 1, None), NextRequest::Fetch { broker });
         }
     }
 }

@@ -12,7 +12,7 @@ use krafka::{
 use thalweg_connector_core::error::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Completed, Poller, SplitLog};
+use super::{Poller, PollerEvent, SplitLog};
 use crate::{
     client::{RETRY_DELAY, failed, is_missing},
     offsets,
@@ -25,20 +25,20 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const COUNTED_BACKPRESSURE: Duration = Duration::from_secs(1);
 
 /// Decides when to stop retrying one partition.
-pub struct Retries {
+pub struct RetryTimer {
     /// When a broker last answered for it without an error, plus the time that has been discounted.
     healthy_at: Instant,
     /// The first error since then that is not retriable.
     refused_at: Option<Instant>,
 }
 
-impl Retries {
+impl RetryTimer {
     pub fn new(healthy_at: Instant) -> Self {
         Self { healthy_at, refused_at: None }
     }
 
-    /// Nothing is retried while the poller waits for the reader. A part of the wait counts, so that a job that is
-    /// always backpressured fails too.
+    /// Nothing is retried while the poller waits for the reader. A part of the wait counts, so that a job
+    /// that is always backpressured fails too.
     pub fn discount_backpressure(&mut self, blocked: Duration) {
         let discount = blocked.saturating_sub(COUNTED_BACKPRESSURE);
         self.healthy_at += discount;
@@ -85,8 +85,8 @@ impl Poller {
         let topic = &partition.id.topic;
         tracing::warn!("topic `{topic}` was recreated");
         let error = Error::Invalid(format!(
-            "topic `{topic}` was recreated while it was read, so its offsets are no longer valid; start the job \
-             without its old state"
+            "topic `{topic}` was recreated while it was read, so its offsets are no longer valid; start the \
+             job without its old state"
         ));
         self.reset_or_fail(number, error).await
     }
@@ -126,8 +126,8 @@ impl Poller {
     fn reset(&mut self, number: usize, offset: i64) {
         let TopicPartition { topic, partition, .. } = &*self.partitions[number].id;
         tracing::warn!(
-            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {offset}, as \
-             `properties.auto.offset.reset` asks",
+            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {offset}, \
+             as `properties.auto.offset.reset` asks",
             self.partitions[number].next
         );
         let log = self.partitions[number].seek(offset);
@@ -185,7 +185,7 @@ impl Poller {
             let topics = Vec::from_iter(topics.iter().map(String::as_str));
             // If this fails, so does the next request, which reports it.
             let _ = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
-            Completed::MetadataRefresh { numbers }
+            PollerEvent::MetadataRefresh { numbers }
         });
     }
 }
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn backpressure_only_delays_the_end_of_retries() {
         let start = Instant::now();
-        let mut retries = Retries::new(start);
+        let mut retries = RetryTimer::new(start);
         let minute = Duration::from_secs(60);
         let error = KrafkaError::broker(ErrorCode::LeaderNotAvailable, "");
         for waits in 1..=60 {
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_long_partial_outage_leaves_the_whole_timeout_for_other_errors() {
         let start = Instant::now();
-        let mut retries = Retries::new(start);
+        let mut retries = RetryTimer::new(start);
         for (code, seconds, ends) in [
             (ErrorCode::LeaderNotAvailable, 600, false),
             (ErrorCode::SaslAuthenticationFailed, 601, false),
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn a_refused_login_after_an_outage_is_retried() {
         let start = Instant::now();
-        let mut retries = Retries::new(start);
+        let mut retries = RetryTimer::new(start);
         for (code, seconds, ends) in [
             (ErrorCode::NetworkException, 20, false),
             (ErrorCode::SaslAuthenticationFailed, 30, false),

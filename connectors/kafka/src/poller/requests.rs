@@ -16,7 +16,7 @@ use krafka::{
     error::ErrorCode,
 };
 
-use super::partition::Partition;
+use super::partition::PartitionState;
 use crate::{properties::Properties, versions::call};
 
 /// Kafka's default `fetch.max.wait.ms`. It is also the limit, because other requests queue behind a fetch.
@@ -58,7 +58,7 @@ impl FetchSettings {
     }
 
     /// Builds a request for the partitions with these numbers, in their order.
-    pub fn request(&self, all: &[Partition], numbers: &[usize]) -> FetchRequest {
+    pub fn request(&self, all: &[PartitionState], numbers: &[usize]) -> FetchRequest {
         let bytes = self.partition_bytes.unwrap_or((SHARED_BYTES / all.len()).max(PARTITION_BYTES) as i32);
         let mut request = self.request.clone();
         for run in numbers

@@ -12,7 +12,7 @@ use thalweg_formats::record::EncodeRecords;
 use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::stream::changelog::is_updating;
 
-use super::{producer::Records, written_metadata::WrittenMetadata};
+use super::{producer::ProducerRecords, written_metadata::WrittenMetadata};
 use crate::{
     columns::{ColumnSource, RecordSchemas},
     options::KafkaOptions,
@@ -70,7 +70,7 @@ impl RecordEncoder {
     }
 
     /// Encodes a batch in row order. An updating batch has its weights in the last column.
-    pub fn encode(&mut self, rows: &RecordBatch) -> Result<Records> {
+    pub fn encode(&mut self, rows: &RecordBatch) -> Result<ProducerRecords> {
         let weights = match is_updating(&rows.schema()) {
             true => Some(rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>().clone()),
             false => None,
@@ -82,7 +82,7 @@ impl RecordEncoder {
         }
     }
 
-    fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
+    fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<ProducerRecords> {
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
             return Err(Error::Invalid(
                 "the query retracts rows, which connector `kafka` cannot write in this format; use \
@@ -94,8 +94,8 @@ impl RecordEncoder {
     }
 
     /// Returns a record for each row, or with `weights` for each unit of a row's weight.
-    fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
-        let mut records = Records::default();
+    fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<ProducerRecords> {
+        let mut records = ProducerRecords::default();
         if let Some((columns, encoder)) = &mut self.key {
             records.keys = Some(encoder.encode_all(&project(rows, columns)?, None)?);
         }
@@ -116,7 +116,7 @@ impl RecordEncoder {
     }
 
     /// Compacts an updating batch to one record per key: the new row, or a tombstone.
-    fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
+    fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<ProducerRecords> {
         let mut records = self.changes(rows, None)?;
         if weights.is_none() {
             return Ok(records);

@@ -21,7 +21,7 @@ use thalweg_plan::{
     sql_type::SqlType,
 };
 
-use super::producer::Records;
+use super::producer::ProducerRecords;
 use crate::metadata::Metadata;
 
 /// The positions of the metadata columns in the sink's rows.
@@ -63,7 +63,7 @@ impl WrittenMetadata {
     }
 
     /// Sets the metadata of each row.
-    pub fn apply(&self, rows: &RecordBatch, records: &mut Records) -> Result<()> {
+    pub fn apply(&self, rows: &RecordBatch, records: &mut ProducerRecords) -> Result<()> {
         if let Some(position) = self.timestamp {
             set_timestamps(rows.column(position), self.zone, records)?;
         }
@@ -71,7 +71,7 @@ impl WrittenMetadata {
     }
 }
 
-fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut Records) -> Result<()> {
+fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut ProducerRecords) -> Result<()> {
     let mut times = cast(column, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
     if matches!(column.data_type(), DataType::Timestamp(_, None)) {
         times =
@@ -90,7 +90,7 @@ fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut Records) -> Resul
     Ok(())
 }
 
-fn set_headers(column: &ArrayRef, records: &mut Records) -> Result<()> {
+fn set_headers(column: &ArrayRef, records: &mut ProducerRecords) -> Result<()> {
     let maps = column.as_map();
     let names = cast(maps.keys(), &DataType::Utf8)?;
     let names = names.as_string::<i32>();

@@ -28,7 +28,7 @@ const IS_TRANSACTIONAL: i16 = 1 << 4;
 
 /// A Kafka record. One without a value is a tombstone.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Record<'a> {
+pub struct ProducerRecord<'a> {
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
     /// `None` for the time at which the record is sent.
@@ -36,7 +36,7 @@ pub struct Record<'a> {
     pub headers: &'a [RecordHeader],
 }
 
-impl Record<'_> {
+impl ProducerRecord<'_> {
     /// Returns the length of the key, the value and the encoded headers.
     pub fn bytes(&self) -> usize {
         let encoded = |part: Option<&[u8]>| varint_bytes(length(part)) + part.map_or(0, <[u8]>::len);
@@ -92,12 +92,12 @@ impl Batch {
     }
 
     /// Returns whether the whole batch stays within `bytes_max` with one more record.
-    pub fn has_room(&self, record: &Record<'_>, bytes_max: usize) -> bool {
+    pub fn has_room(&self, record: &ProducerRecord<'_>, bytes_max: usize) -> bool {
         HEADER_BYTES + self.bytes() + RECORD_OVERHEAD_MAX + record.bytes() <= bytes_max
     }
 
     /// Appends a record.
-    pub fn push(&mut self, record: &Record<'_>, epoch_ms: i64) {
+    pub fn push(&mut self, record: &ProducerRecord<'_>, epoch_ms: i64) {
         let (delay_ms, offset) = (epoch_ms - self.first.epoch_ms, i64::from(self.count));
         let headers = record.headers.len() as i64;
         let varints = [delay_ms, offset, length(record.key), length(record.value), headers].map(varint_bytes);
@@ -141,10 +141,13 @@ impl Batch {
     }
 
     /// Calls `visit` with each record, to put them into smaller batches.
-    pub fn for_each_record(&self, mut visit: impl FnMut(&Record<'_>, SendTime)) -> Result<(), KrafkaError> {
+    pub fn for_each_record(
+        &self,
+        mut visit: impl FnMut(&ProducerRecord<'_>, SendTime),
+    ) -> Result<(), KrafkaError> {
         for decoded in RecordBatch::decode(&mut self.encode(BatchSequence::NONE))?.records {
             let arrival = SendTime { epoch_ms: self.first.epoch_ms + decoded.timestamp_delta, ..self.first };
-            let record = Record {
+            let record = ProducerRecord {
                 key: decoded.key.as_deref(),
                 value: decoded.value.as_deref(),
                 timestamp_ms: Some(arrival.epoch_ms),
@@ -247,7 +250,12 @@ mod tests {
                 theirs.add_record(record.with_timestamp_delta(delay_ms).with_offset_delta(offset));
                 theirs.last_offset_delta = offset;
                 theirs.max_timestamp = theirs.max_timestamp.max(first.epoch_ms + delay_ms);
-                let record = Record { key: key.as_deref(), value: value.as_deref(), timestamp_ms: None, headers: &headers };
+                let record = ProducerRecord {
+                    key: key.as_deref(),
+                    value: value.as_deref(),
+                    timestamp_ms: None,
+                    headers: &headers,
+                };
                 ours.push(&record, first.epoch_ms + delay_ms);
             }
             (theirs.producer_id, theirs.producer_epoch, theirs.base_sequence) = (5, 6, 7);

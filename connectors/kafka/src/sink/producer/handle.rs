@@ -13,7 +13,7 @@ use tokio::{
 use super::{
     identity::Identity,
     partitioner::Partitioner,
-    records::Records,
+    records::ProducerRecords,
     request::Destination,
     sender::{Command, Sender},
 };
@@ -42,7 +42,7 @@ impl Producer {
 
     /// Hands records over for sending, and returns the length of their keys and values. Waits while the
     /// buffer is full.
-    pub async fn send(&self, records: Records, partitioner: &mut Partitioner) -> Result<u64> {
+    pub async fn send(&self, records: ProducerRecords, partitioner: &mut Partitioner) -> Result<u64> {
         let Destination { kafka, topic, settings, .. } = &*self.destination;
         settings.check_record(records.iter().map(|record| record.bytes()).max().unwrap_or(0))?;
         let bytes: usize = records.iter().map(|record| record.bytes()).sum();

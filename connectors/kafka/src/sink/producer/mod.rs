@@ -15,6 +15,6 @@ mod sender;
 mod handle;
 
 pub use self::{
-    handle::Producer, identity::Identity, partitioner::Partitioner, records::Records, request::Destination,
-    settings::Settings,
+    handle::Producer, identity::Identity, partitioner::Partitioner, records::ProducerRecords,
+    request::Destination, settings::Settings,
 };

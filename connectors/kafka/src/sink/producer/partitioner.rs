@@ -3,7 +3,7 @@
 use krafka::producer::murmur2;
 use uuid::Uuid;
 
-use super::{batch::Record, settings::Settings};
+use super::{batch::ProducerRecord, settings::Settings};
 use crate::options::SinkPartitioner;
 
 /// What a small record takes in a batch besides its key and value. It lets empty records rotate too.
@@ -32,7 +32,7 @@ impl Partitioner {
     }
 
     /// Returns the partition of the next record, for a topic with `partitions` of them.
-    pub fn partition(&mut self, record: &Record<'_>, partitions: usize) -> usize {
+    pub fn partition(&mut self, record: &ProducerRecord<'_>, partitions: usize) -> usize {
         let turn = self.turn;
         match (self.kind, record.key) {
             (SinkPartitioner::Default, Some(key)) => {
@@ -59,7 +59,7 @@ mod tests {
     fn records_without_a_key_rotate_in_batches() {
         let settings = Settings::with(&[("batch.size", "300")]).unwrap();
         let mut partitioner = Partitioner::new(SinkPartitioner::Default, 0, &settings);
-        let record = Record { value: Some(&[0; 100]), ..Record::default() };
+        let record = ProducerRecord { value: Some(&[0; 100]), ..ProducerRecord::default() };
         let chosen: Vec<usize> = (0..12).map(|_| partitioner.partition(&record, 3)).collect();
         let expected: Vec<usize> = (0..12).map(|record| (chosen[0] + record / 3) % 3).collect();
         assert_eq!(chosen, expected);

@@ -10,7 +10,7 @@ use thalweg_net::Backoff;
 use tokio::time::Instant;
 
 use super::{
-    batch::{Batch, BatchSequence, Record, SendTime},
+    batch::{Batch, BatchSequence, ProducerRecord, SendTime},
     request::{BatchResponse, EncodedBatch, Outcome},
     settings::Settings,
 };
@@ -59,7 +59,7 @@ impl Queue {
     }
 
     /// Appends a record to the newest batch, or to a new one.
-    pub fn push(&mut self, record: &Record<'_>, arrival: SendTime) {
+    pub fn push(&mut self, record: &ProducerRecord<'_>, arrival: SendTime) {
         let may_grow = self.batches.len() > 1 || self.head == Head::Unsent;
         let open =
             self.batches.back_mut().filter(|open| may_grow && open.has_room(record, self.batch_bytes_max));
@@ -204,7 +204,7 @@ mod tests {
 
         fn push(&mut self, records: usize) {
             for _ in 0..records {
-                let record = Record { value: Some(&[0; 100]), ..Record::default() };
+                let record = ProducerRecord { value: Some(&[0; 100]), ..ProducerRecord::default() };
                 self.queue.push(&record, SendTime { epoch_ms: 0, instant: self.start });
             }
         }

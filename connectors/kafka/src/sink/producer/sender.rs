@@ -18,7 +18,7 @@ use super::{
     batch::SendTime,
     identity::Identity,
     queue::Queue,
-    records::Records,
+    records::ProducerRecords,
     request::{Destination, EncodedBatch, Outcome, PARCEL_OVERHEAD, Request},
 };
 use crate::sink::committable::SampleRecord;
@@ -26,7 +26,7 @@ use crate::sink::committable::SampleRecord;
 /// What a producer asks of its sender.
 pub enum Command {
     /// Records, and the partition of each.
-    Send(Records, Vec<usize>),
+    Send(ProducerRecords, Vec<usize>),
     /// Asks for an answer once all records are acknowledged, with the position of one of them.
     Flush(oneshot::Sender<Option<SampleRecord>>),
 }
@@ -124,7 +124,7 @@ impl Sender {
         let _ = done.send(sample);
     }
 
-    fn push(&mut self, records: &Records, partitions: &[usize]) {
+    fn push(&mut self, records: &ProducerRecords, partitions: &[usize]) {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let arrival = SendTime { epoch_ms: since_epoch.as_millis() as i64, instant: Instant::now() };
         for (record, &partition) in records.iter().zip(partitions) {
