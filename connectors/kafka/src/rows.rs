@@ -377,3 +377,53 @@ impl OutputRows {
         self.weights = order.iter().map(|position| self.weights[*position]).collect();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::AsArray as _;
+    use krafka::{__private::protocol, consumer::TopicPartition};
+    use thalweg_graph::table::{Column, TableDescriptor, TablePath};
+
+    use super::*;
+    use crate::log::{Decompressor, FetchedLog};
+
+    #[test]
+    fn each_projected_row_keeps_its_own_read_fields() {
+        let row = |name: &str| Column {
+            name: name.into(),
+            data_type: "ROW<`a` INT, `b` INT>".into(),
+            nullable: true,
+        };
+        let options = [
+            ("connector", "kafka"),
+            ("topic", "t"),
+            ("properties.bootstrap.servers", "localhost:9092"),
+            ("scan.startup.mode", "earliest-offset"),
+            ("value.format", "json"),
+        ];
+        let table = TableDescriptor {
+            path: TablePath { catalog: "c".into(), database: "d".into(), table: "t".into() },
+            columns: vec![row("x"), row("y"), row("z")],
+            metadata: Vec::new(),
+            partition_keys: Vec::new(),
+            primary_key: Vec::new(),
+            options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        };
+        let options = KafkaOptions::of(&table).unwrap();
+        let schema = Arc::new(RecordSchemas::of(&table, &options).unwrap().value.project(&[2, 1]).unwrap());
+        let mut scan = ConnectorScan::new(table, Some(vec![2, 1]), None);
+        scan.read_fields = vec![Some(vec!["b".to_owned()]), None];
+
+        let mut batch = protocol::RecordBatch::new();
+        batch
+            .records
+            .push(protocol::Record::new(None, Some(r#"{"y":{"a":1,"b":2},"z":{"a":3,"b":4}}"#.into())));
+        let partition = Arc::new(TopicPartition::new("t", 0));
+        let mut log = FetchedLog::new(partition, 0..1, batch.encode().unwrap(), Vec::new());
+        let records = log.take(1, &mut Decompressor::default()).unwrap();
+        let mut decoder = RowDecoder::new(&scan, &options, &schema).unwrap();
+        let rows = decoder.decode(&records, &mut Vec::new()).unwrap();
+        let fields = rows.columns().iter().flat_map(|row| row.as_struct().columns());
+        assert_eq!(Vec::from_iter(fields.map(|field| field.is_valid(0))), [false, true, true, true]);
+    }
+}
