@@ -16,7 +16,7 @@ use crate::{
     columns::{ColumnSource, RecordSchemas},
     confluent::Registry,
     format::SideFormat,
-    log::{Record, Records},
+    log::{RecordGroup, RecordView},
     options::{KafkaOptions, Malformed},
 };
 
@@ -93,7 +93,7 @@ pub struct SchemaLoader {
 
 impl SchemaLoader {
     /// Waits until the schemas of these records are known, or known not to exist.
-    pub async fn load(&self, records: &Records) -> Result<()> {
+    pub async fn load(&self, records: &RecordGroup) -> Result<()> {
         if let Some(registry) = &self.key {
             registry.load(&records.keys()).await?;
         }
@@ -179,7 +179,11 @@ impl RowDecoder {
 
     /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
     /// `upsert-kafka`, where they become deletions.
-    pub fn decode(&mut self, records: &Records, malformed: &mut Vec<MalformedRecord>) -> Result<RecordBatch> {
+    pub fn decode(
+        &mut self,
+        records: &RecordGroup,
+        malformed: &mut Vec<MalformedRecord>,
+    ) -> Result<RecordBatch> {
         if records.is_empty() {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
         }
@@ -190,7 +194,7 @@ impl RowDecoder {
     }
 
     /// Decodes the keys and values in the usual case, in which each record is one inserted row.
-    fn decode_all(&mut self, records: &Records) -> Option<(Option<RecordBatch>, RecordBatch)> {
+    fn decode_all(&mut self, records: &RecordGroup) -> Option<(Option<RecordBatch>, RecordBatch)> {
         let values = (self.kind != Kind::Changes)
             .then(|| records.values())
             .filter(|all| all.len() == records.len())?;
@@ -203,7 +207,7 @@ impl RowDecoder {
 
     fn decode_selected(
         &mut self,
-        records: &Records,
+        records: &RecordGroup,
         malformed: &mut Vec<MalformedRecord>,
     ) -> Result<RecordBatch> {
         let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
@@ -259,7 +263,7 @@ impl RowDecoder {
             }
             rows.sort();
         }
-        let selection = Selection {
+        let selection = OutputIndices {
             keys: rows.records.iter().map(|record| key_rows[*record as usize]).collect(),
             records: rows.records.into(),
             values: rows.values.into(),
@@ -271,13 +275,13 @@ impl RowDecoder {
     /// Without a selection, the decoded columns are used as they are.
     fn assemble(
         &self,
-        records: &Records,
-        rows: Option<&Selection>,
+        records: &RecordGroup,
+        rows: Option<&OutputIndices>,
         keys: Option<&RecordBatch>,
         values: Option<&RecordBatch>,
     ) -> Result<RecordBatch> {
         let count = rows.map_or(records.len(), |rows| rows.records.len());
-        let select = |column: ArrayRef, indices: fn(&Selection) -> &UInt32Array| match rows {
+        let select = |column: ArrayRef, indices: fn(&OutputIndices) -> &UInt32Array| match rows {
             Some(rows) => take(&column, indices(rows), None).map_err(|error| Error::Rows(error.into())),
             None => Ok(column),
         };
@@ -336,12 +340,12 @@ fn nullable_except_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
     Schema::new(fields.collect::<Vec<_>>())
 }
 
-fn positions(records: &Records, wanted: impl Fn(Record<'_>) -> bool) -> Vec<u32> {
+fn positions(records: &RecordGroup, wanted: impl Fn(RecordView<'_>) -> bool) -> Vec<u32> {
     (0..records.len() as u32).filter(|position| wanted(records.get(*position as usize))).collect()
 }
 
 /// The finished [`OutputRows`], with the index of each row's decoded key.
-struct Selection {
+struct OutputIndices {
     records: UInt32Array,
     keys: UInt32Array,
     values: UInt32Array,
@@ -371,5 +375,55 @@ impl OutputRows {
         self.records = order.iter().map(|position| self.records[*position]).collect();
         self.values = order.iter().map(|position| self.values[*position]).collect();
         self.weights = order.iter().map(|position| self.weights[*position]).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::AsArray as _;
+    use krafka::{__private::protocol, consumer::TopicPartition};
+    use thalweg_graph::table::{Column, TableDescriptor, TablePath};
+
+    use super::*;
+    use crate::log::{Decompressor, FetchedLog};
+
+    #[test]
+    fn each_projected_row_keeps_its_own_read_fields() {
+        let row = |name: &str| Column {
+            name: name.into(),
+            data_type: "ROW<`a` INT, `b` INT>".into(),
+            nullable: true,
+        };
+        let options = [
+            ("connector", "kafka"),
+            ("topic", "t"),
+            ("properties.bootstrap.servers", "localhost:9092"),
+            ("scan.startup.mode", "earliest-offset"),
+            ("value.format", "json"),
+        ];
+        let table = TableDescriptor {
+            path: TablePath { catalog: "c".into(), database: "d".into(), table: "t".into() },
+            columns: vec![row("x"), row("y"), row("z")],
+            metadata: Vec::new(),
+            partition_keys: Vec::new(),
+            primary_key: Vec::new(),
+            options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        };
+        let options = KafkaOptions::of(&table).unwrap();
+        let schema = Arc::new(RecordSchemas::of(&table, &options).unwrap().value.project(&[2, 1]).unwrap());
+        let mut scan = ConnectorScan::new(table, Some(vec![2, 1]), None);
+        scan.read_fields = vec![Some(vec!["b".to_owned()]), None];
+
+        let mut batch = protocol::RecordBatch::new();
+        batch
+            .records
+            .push(protocol::Record::new(None, Some(r#"{"y":{"a":1,"b":2},"z":{"a":3,"b":4}}"#.into())));
+        let partition = Arc::new(TopicPartition::new("t", 0));
+        let mut log = FetchedLog::new(partition, 0..1, batch.encode().unwrap(), Vec::new());
+        let records = log.take(1, &mut Decompressor::default()).unwrap();
+        let mut decoder = RowDecoder::new(&scan, &options, &schema).unwrap();
+        let rows = decoder.decode(&records, &mut Vec::new()).unwrap();
+        let fields = rows.columns().iter().flat_map(|row| row.as_struct().columns());
+        assert_eq!(Vec::from_iter(fields.map(|field| field.is_valid(0))), [false, true, true, true]);
     }
 }

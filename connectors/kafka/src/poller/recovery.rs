@@ -12,7 +12,7 @@ use krafka::{
 use thalweg_connector_core::error::{Error, Result};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Completed, Poller, SplitLog};
+use super::{Poller, PollerEvent, SplitLog};
 use crate::{
     client::{RETRY_DELAY, failed, is_missing},
     offsets,
@@ -25,24 +25,35 @@ const REFUSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const COUNTED_BACKPRESSURE: Duration = Duration::from_secs(1);
 
 /// Decides when to stop retrying one partition.
-pub struct Retries {
-    /// When a broker last answered for it without an error.
+pub struct RetryTimer {
+    /// When a broker last answered for it without an error, plus the time that has been discounted.
     healthy_at: Instant,
     /// The first error since then that is not retriable.
     refused_at: Option<Instant>,
 }
 
-impl Retries {
+impl RetryTimer {
     pub fn new(healthy_at: Instant) -> Self {
         Self { healthy_at, refused_at: None }
     }
 
-    /// Nothing is retried while the poller waits for the reader. A part of the wait counts, so that a job that is
-    /// always backpressured fails too.
+    /// Nothing is retried while the poller waits for the reader. A part of the wait counts, so that a job
+    /// that is always backpressured fails too.
     pub fn discount_backpressure(&mut self, blocked: Duration) {
         let discount = blocked.saturating_sub(COUNTED_BACKPRESSURE);
         self.healthy_at += discount;
         self.refused_at = self.refused_at.map(|time| time + discount);
+    }
+
+    /// A partition without replicas is offline while its broker restarts, and loses nothing by that. So its
+    /// timeout starts only with the `last_answer` for any partition.
+    fn discount_partial_outage(&mut self, error: &KrafkaError, last_answer: Option<Instant>) {
+        if let Some(last_answer) = last_answer
+            && error.is_retriable()
+            && !is_missing(error)
+        {
+            self.healthy_at = self.healthy_at.max(last_answer);
+        }
     }
 
     fn end_with(&mut self, error: &KrafkaError, api_timeout: Duration, now: Instant) -> bool {
@@ -74,8 +85,8 @@ impl Poller {
         let topic = &partition.id.topic;
         tracing::warn!("topic `{topic}` was recreated");
         let error = Error::Invalid(format!(
-            "topic `{topic}` was recreated while it was read, so its offsets are no longer valid; start the job \
-             without its old state"
+            "topic `{topic}` was recreated while it was read, so its offsets are no longer valid; start the \
+             job without its old state"
         ));
         self.reset_or_fail(number, error).await
     }
@@ -115,8 +126,8 @@ impl Poller {
     fn reset(&mut self, number: usize, offset: i64) {
         let TopicPartition { topic, partition, .. } = &*self.partitions[number].id;
         tracing::warn!(
-            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {offset}, as \
-             `properties.auto.offset.reset` asks",
+            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {offset}, \
+             as `properties.auto.offset.reset` asks",
             self.partitions[number].next
         );
         let log = self.partitions[number].seek(offset);
@@ -129,15 +140,14 @@ impl Poller {
             tracing::warn!(%error, "retrying a read from Kafka");
         }
         let limit = self.client.properties.api_timeout();
+        let unbounded = self.partitions.iter().filter(|partition| partition.stop.is_none());
+        let last_answer = unbounded.map(|partition| partition.retries.healthy_at).max();
         let is_exhausted = numbers.iter().any(|number| {
             let partition = &mut self.partitions[*number];
+            partition.retries.discount_partial_outage(&error, last_answer);
             partition.is_failing && partition.retries.end_with(&error, limit, Instant::now())
         });
-        // A partition without replicas is offline for as long as its broker restarts, and loses nothing by that.
-        let is_partial_outage = error.is_retriable()
-            && !is_missing(&error)
-            && self.partitions.iter().any(|partition| !partition.is_failing && partition.stop.is_none());
-        if is_exhausted && !is_partial_outage {
+        if is_exhausted {
             if is_missing(&error) {
                 topics::partitions(&self.client, &self.options.topics).await?;
             }
@@ -175,7 +185,7 @@ impl Poller {
             let topics = Vec::from_iter(topics.iter().map(String::as_str));
             // If this fails, so does the next request, which reports it.
             let _ = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
-            Completed::MetadataRefresh { numbers }
+            PollerEvent::MetadataRefresh { numbers }
         });
     }
 }
@@ -187,7 +197,7 @@ mod tests {
     #[test]
     fn backpressure_only_delays_the_end_of_retries() {
         let start = Instant::now();
-        let mut retries = Retries::new(start);
+        let mut retries = RetryTimer::new(start);
         let minute = Duration::from_secs(60);
         let error = KrafkaError::broker(ErrorCode::LeaderNotAvailable, "");
         for waits in 1..=60 {
@@ -197,9 +207,26 @@ mod tests {
     }
 
     #[test]
+    fn a_long_partial_outage_leaves_the_whole_timeout_for_other_errors() {
+        let start = Instant::now();
+        let mut retries = RetryTimer::new(start);
+        for (code, seconds, ends) in [
+            (ErrorCode::LeaderNotAvailable, 600, false),
+            (ErrorCode::SaslAuthenticationFailed, 601, false),
+            (ErrorCode::UnknownTopicOrPartition, 659, false),
+            (ErrorCode::UnknownTopicOrPartition, 660, true),
+        ] {
+            let now = start + Duration::from_secs(seconds);
+            let error = KrafkaError::broker(code, "");
+            retries.discount_partial_outage(&error, Some(now));
+            assert_eq!(retries.end_with(&error, Duration::from_secs(60), now), ends);
+        }
+    }
+
+    #[test]
     fn a_refused_login_after_an_outage_is_retried() {
         let start = Instant::now();
-        let mut retries = Retries::new(start);
+        let mut retries = RetryTimer::new(start);
         for (code, seconds, ends) in [
             (ErrorCode::NetworkException, 20, false),
             (ErrorCode::SaslAuthenticationFailed, 30, false),
