@@ -62,7 +62,8 @@ impl Binder<'_> {
         if self.mode == RuntimeMode::Batch {
             return Ok(passes::analyze(plan, self.state, &skipped)?);
         }
-        let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
+        let analyzer = self.state.analyzer();
+        let config = self.state.config_options();
         let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
         let mut rules = analyzer.rules.iter().filter(|rule| !skipped.contains(&rule.name()));
         Ok(rules.try_fold(plan, |plan, rule| rule.analyze(plan, config))?)

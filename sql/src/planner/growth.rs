@@ -27,8 +27,8 @@ pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
         return Ok(());
     }
     let message = format!(
-        "the query nests too deep: its filters over computed columns come to {grown} operators, at most \
-         {GROWTH_MAX} are supported; write the inner part to a table and query that table"
+        "the query nests too deep: its filters over computed columns come to more than {GROWTH_MAX} \
+         operators; write the inner part to a table and query that table"
     );
     Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }

@@ -76,7 +76,8 @@ impl Pick {
         let (branches, otherwise) = (self.parts.as_chunks().0, self.otherwise(batch)?.to_data());
         let (mut picked, mut valid) = (otherwise.buffer::<T>(0)[..rows].to_vec(), validity(&otherwise));
         for [condition, value] in branches.iter().rev() {
-            let (holds, value) = (true_rows(condition, batch)?, evaluate_to_array(value, batch)?.to_data());
+            let holds = true_rows(condition, batch)?;
+            let value = evaluate_to_array(value, batch)?.to_data();
             let values = value.buffer::<T>(0);
             holds.set_indices().for_each(|row| picked[row] = values[row]);
             valid = &(&valid & &!&holds) | &(&validity(&value) & &holds);
