@@ -25,6 +25,7 @@ use tokio::{
     sync::mpsc,
     time::timeout,
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     connection::{self, Outgoing},
@@ -127,18 +128,34 @@ impl DataClient {
 
     async fn connection(&self, address: &str) -> Result<Arc<Connection>, String> {
         let slot = Arc::clone(self.connections.lock().entry(address.to_owned()).or_default());
-        let mut slot = slot.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|connection| connection.is_usable()) {
-            return Ok(Arc::clone(connection));
+        let existing = slot.try_lock().ok().and_then(|slot| slot.clone());
+        if let Some(connection) = existing.filter(|connection| connection.is_usable()) {
+            return Ok(connection);
         }
-        let dialling =
-            self.io.spawn(dial(address.to_owned(), self.memory.new_empty(), self.security.clone()));
-        let dialled = dialling.await.map_err(|error| chain(&error))?;
-        let connection =
-            dialled.map_err(|error| format!("cannot connect to its worker at `{address}`: {error}"))?;
-        *slot = Some(Arc::clone(&connection));
-        Ok(connection)
+        // A backpressured task does not poll its inputs. If it held the lock, or its turn for it, its consumers
+        // could not connect and would never grant it credit.
+        let connecting = connect(slot, address.to_owned(), self.memory.new_empty(), self.security.clone());
+        let connected =
+            AbortOnDropHandle::new(self.io.spawn(connecting)).await.map_err(|error| chain(&error))?;
+        connected.map_err(|error| format!("cannot connect to its worker at `{address}`: {error}"))
     }
+}
+
+/// Returns the slot's connection, or else puts a new one there.
+async fn connect(
+    slot: Arc<Slot>,
+    address: String,
+    memory: MemoryReservation,
+    security: Security,
+) -> io::Result<Arc<Connection>> {
+    let mut slot = slot.lock().await;
+    if let Some(connection) = slot.as_ref().filter(|connection| connection.is_usable()) {
+        return Ok(Arc::clone(connection));
+    }
+    // The handshake outlasts a cancelled caller, so that the peer does not warn of a failed one.
+    let connection = tokio::spawn(dial(address, memory, security)).await??;
+    *slot = Some(Arc::clone(&connection));
+    Ok(connection)
 }
 
 async fn dial(address: String, memory: MemoryReservation, security: Security) -> io::Result<Arc<Connection>> {
@@ -285,5 +302,30 @@ impl Drop for RemoteChannel {
     fn drop(&mut self) {
         self.connection.channels.lock().open.remove(&self.id);
         self.connection.send(Frame::Close(self.id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use datafusion::execution::{TaskContext, memory_pool::MemoryConsumer};
+    use futures::FutureExt as _;
+    use tokio::net::TcpListener;
+
+    use super::{super::data_server::DataServer, *};
+
+    #[tokio::test]
+    async fn a_caller_that_is_not_polled_blocks_no_other() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let _server = DataServer::start(listener, Arc::default(), Handle::current(), Security::default());
+        let memory = MemoryConsumer::new("blocks").register(TaskContext::default().memory_pool());
+        let client = DataClient::new(Handle::current(), memory, Security::default());
+
+        let mut backpressured = pin!(client.connection(&address));
+        assert!(backpressured.as_mut().now_or_never().is_none());
+        let other = timeout(connection::CONNECT_TIMEOUT, client.connection(&address)).await.unwrap().unwrap();
+        assert!(Arc::ptr_eq(&other, &backpressured.await.unwrap()));
     }
 }
