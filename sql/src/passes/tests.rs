@@ -36,6 +36,11 @@ async fn omitted_rules_and_passes_would_change_nothing() {
     }
 }
 
+/// Each run of the optimizer goes on counting its common expressions.
+fn without_alias_numbers(plan: &LogicalPlan) -> String {
+    plan.to_string().split("__common_expr_").map(|part| part.trim_start_matches(char::is_numeric)).collect()
+}
+
 /// If this fails after a change to a rule, update [`Survey::needs`].
 #[tokio::test]
 async fn omitted_rules_would_change_no_expression_of_any_type() {
@@ -48,9 +53,13 @@ async fn omitted_rules_would_change_no_expression_of_any_type() {
         for value in values.split(';') {
             let sql = format!("SELECT {value} AS v FROM t ORDER BY v");
             let Ok(plan) = state.create_logical_plan(&sql).await else { continue };
-            let expected = state.optimize(&plan).ok().map(|it| it.to_string());
+            let expected = state.optimize(&plan).ok().as_ref().map(without_alias_numbers);
             valid_plans += usize::from(expected.is_some());
-            assert_eq!(optimize(plan, &state).ok().map(|it| it.to_string()), expected, "{data_type}: {sql}");
+            assert_eq!(
+                optimize(plan, &state).ok().as_ref().map(without_alias_numbers),
+                expected,
+                "{data_type}: {sql}"
+            );
         }
         assert!(valid_plans > 0, "{data_type}");
         assert_eq!(state.analyzer().function_rewrites().len(), 5, "`Survey::needs` must know each rewrite");
