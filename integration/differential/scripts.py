@@ -15,11 +15,12 @@ MODES = ("BATCH", "STREAMING")
 # As in `integration/tests/integration/sql/selection.rs`.
 STREAMING_FOLDERS = ("window", "updating", "join", "nested", "sets")
 # The oracle cannot read checked-in Parquet and ORC files, and its connectors cannot change stored rows. The
-# tests of DataFusion's optimizer have DuckDB's answers, and Flink has no clauses after `*`, no recursion,
-# no graph functions and no `GROUPING SETS` after a list of keys.
+# tests of DataFusion's optimizer have DuckDB's answers, and this Flink has no clauses after `*`, no
+# recursion, no graph functions, no dialects and no `GROUPING SETS` after a list of keys.
 NOT_COMPARABLE = (
     "columnar/*.slt",
     "graphs/*.slt",
+    "hiveql/*.slt",
     "optimizer/*.slt",
     "query/hive_grouping_sets.slt",
     "query/recursion.slt",
@@ -62,6 +63,9 @@ def examples() -> Iterator[Script]:
             continue
         # This Flink has no Iceberg catalog, and the page's warehouse is not in the temporary directory.
         if page.name == "external-catalogs.md":
+            continue
+        # This Flink has no Hive dialect.
+        if page.name in ("hiveql.md", "workflows.md"):
             continue
         if statements := list(_examples(page.read_text(encoding="utf-8"))):
             yield from (_script(page, mode, statements) for mode in MODES)
