@@ -102,7 +102,7 @@ SHARED = {
         substr($printable, $small); substr($text, $small, $small); {lpad,rpad}($text, $count, $part)
         repeat($text, $small); {replace,translate}($text, $part, $part); substring_index($text, $part, $small)
         elt($small, $string, $string); regexp_replace($text, $regex, {'-','<$1>'}); regexp_extract($text, $regex, {0,1})
-        {md5,sha1,hex}($string); sha2($string, 256); {hex,bin}($integer); conv(n, {10,16}, {2,-10})
+        {md5,sha1,hex}($string); sha2($string, 256); {hex,bin}($integer); conv(nullif(n, ''), {10,16}, {2,-10})
         base64(encode($string, 'UTF-8')); decode(encode($string, 'UTF-16BE'), 'UTF-16BE'); hex(unhex(n))
         hex(unbase64(md5($string))); hex(chr($integer)); format_number($number, $count); printf('%5s|%d', $string, i)
         date_format($time, $pattern); from_unixtime(i); from_unixtime(i, $pattern); $strings[$count]; $map['a']

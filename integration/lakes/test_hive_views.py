@@ -100,6 +100,34 @@ class Views(LakeTest):
         self.sql("SET 'table.local-time-zone' = 'Asia/Tokyo'")
         self.assertEqual(self.sql("SELECT * FROM epoch"), self.spark(f"SELECT * FROM {self.db}.epoch"))
 
+    def test_a_view_in_ansi_mode_fails_where_spark_does(self):
+        spark_4 = {"spark.sql.create.version": "4.0.0"}
+        self.create("years", "int", "SELECT year(concat('202', id, '-01-01')) FROM orders", spark_4)
+        self.assertEqual(self.values("years"), "2021 2022 2023")
+        cases = [
+            ("int", "id + 2147483647"),
+            ("int", "year(name)"),
+            ("bigint", "id * 4000000000000000000"),
+            ("bigint", "sum(id + 4000000000000000000)"),
+            ("decimal(1,0)", "CAST(id * 5 AS DECIMAL(1, 0))"),
+            ("decimal(38,0)", "id + " + "9" * 38),
+            ("double", "id / 0"),
+        ]
+        for index, (column_type, expression) in enumerate(cases):
+            with self.subTest(expression):
+                self.create(f"v{index}", column_type, f"SELECT {expression} FROM orders", spark_4)
+                self.assert_refused(f"SELECT * FROM v{index}", "ANSI mode")
+
+    def test_a_timestamp_ntz_is_the_same_in_any_zone(self):
+        self.spark(f"CREATE TABLE {self.db}.t USING parquet AS SELECT TIMESTAMP_NTZ '2024-12-31 23:00:00' ts")
+        tokyo = {
+            "spark.sql.create.version": "3.5.0",
+            "view.sqlConfig.spark.sql.session.timeZone": "Asia/Tokyo",
+        }
+        self.create("times", "timestamp", "SELECT ts FROM t", tokyo)
+        self.create("years", "int", "SELECT year(c) FROM times", tokyo)
+        self.assertEqual(self.values("years"), "2024")
+
     def test_an_instant_stays_an_instant(self):
         self.sql("""CREATE TABLE events (ts TIMESTAMP_LTZ(3)) WITH ('format' = 'avro');
             INSERT INTO events VALUES (TO_TIMESTAMP_LTZ(1000, 3))""")

@@ -45,3 +45,12 @@ fn a_missing_part_names_the_command_that_builds_it() {
         assert!(!output.status.success() && error.contains("`make install`"), "{arguments:?}: {error}");
     }
 }
+
+#[test]
+fn a_set_of_the_dialect_warns_and_the_flag_is_refused() {
+    let output = run(&["sql", "--output", "csv", "-e", "SET 'table.sql-dialect' = 'hive'; SELECT 1 AS n"]);
+    assert!(output.stdout.ends_with(b"n\n1\n"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("Flink's meaning"), "{output:?}");
+    let output = run(&["sql", "--dialect", "hive", "-e", "SELECT 1"]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("lacks the dialects"), "{output:?}");
+}

@@ -119,6 +119,9 @@ fn the_files_of_a_sessions_table_expire() {
     }
     create("third");
     assert_eq!([stale.exists(), recent.exists()], [false, true]);
+    let marker = fs::File::open(stale.with_extension("expired")).unwrap();
+    marker.set_modified(SystemTime::now() - Duration::from_secs(1_000 * 86_400)).unwrap();
+    create("fourth");
     let read = format!(
         "CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '{}',
            'scan.ignore-missing-path' = 'true'); SELECT n FROM t",

@@ -1,7 +1,7 @@
 //! Deletes the old tables of sessions, which are in `_sessions` below the warehouse.
 //!
 //! A cluster does not learn when a remote session ends, so tables expire. Each write renews an empty file
-//! `<folder>.written`. A deleted table leaves `<folder>.expired`, so that it is not read as an empty one.
+//! `<folder>.written`. A deleted table leaves `<folder>.expired` for good, so that it is never read as empty.
 
 use thalweg_connector_core::{
     error::{Error, Result},
@@ -12,7 +12,6 @@ use thalweg_graph::table::TableDescriptor;
 const WRITTEN: &str = ".written";
 const EXPIRED: &str = ".expired";
 const TABLE_DAYS: i64 = 7;
-const EXPIRED_DAYS: i64 = 90;
 const DAY_MS: i64 = 86_400_000;
 /// Limits the delay of one write.
 const DELETIONS_MAX: usize = 100;
@@ -62,8 +61,7 @@ async fn renew_and_clean(files: &FileSystems, marker: &Location) -> Result<()> {
     let mut deletions = 0;
     for entry in &entries {
         let days = (own.modified_ms - entry.modified_ms) / DAY_MS;
-        let is_old = (entry.path.ends_with(WRITTEN) && days >= TABLE_DAYS)
-            || (entry.path.ends_with(EXPIRED) && days >= EXPIRED_DAYS);
+        let is_old = entry.path.ends_with(WRITTEN) && days >= TABLE_DAYS;
         if is_old && !entry.is_dir && deletions < DELETIONS_MAX {
             match expire(files, &file_system.url(&entry.path)).await {
                 Ok(()) => deletions += 1,

@@ -13,7 +13,9 @@ use thalweg_plan::external_catalog::{ExternalEntry, ExternalTable, ExternalView}
 use crate::{
     definition::TableDefinition,
     error::refusal,
-    options::{CONNECTOR, DATABASE, Options, READ_ONLY, TABLE, declared, is_table_property, owned},
+    options::{
+        CONNECTOR, DATABASE, NTZ_COLUMNS, Options, READ_ONLY, TABLE, declared, is_table_property, owned,
+    },
     spark, statistics,
     storage::FileEncoding,
 };
@@ -64,6 +66,16 @@ pub fn options_of(definition: &TableDefinition) -> Options {
     }
     all.extend(owned((!definition.is_spark_table()).then_some((HIVE_SERDE.name, "true"))));
     all.extend(definition.writable_encoding().err().map(|reason| (READ_ONLY.to_owned(), reason)));
+    let ntz_names = spark::ntz_columns(&definition.table);
+    let ntz_columns = definition
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, column)| ntz_names.contains(&column.name.to_lowercase()));
+    let positions = Vec::from_iter(ntz_columns.map(|(position, _)| position.to_string()));
+    if !positions.is_empty() {
+        all.insert(NTZ_COLUMNS.to_owned(), positions.join(","));
+    }
     // Other tools' properties may have the same names with other values, such as a codec that we lack.
     let known = declared(TableOptions(&all)).0;
     for (name, value) in definition.table.parameters.iter().filter(|(name, _)| is_table_property(name)) {

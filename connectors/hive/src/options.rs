@@ -18,6 +18,7 @@ pub const CONNECTOR: &str = "hive";
 pub const DATABASE: &str = "catalog-database";
 pub const TABLE: &str = "catalog-table";
 pub const READ_ONLY: &str = "read-only-reason";
+pub const NTZ_COLUMNS: &str = "timestamp-ntz-columns";
 pub const IGNORE_MISSING: &str = "scan.ignore-missing-path";
 pub const PARALLELISM: &str = "scan.parallelism";
 pub const START_OFFSET: &str = "streaming-source.consume-start-offset";
@@ -41,6 +42,7 @@ pub const CATALOG_OPTIONS: &[OptionSpec] = &[
 const TABLE_OPTIONS: &[OptionSpec] = &[
     option(DATABASE, ValueType::Text, "The database in the metastore, set by the catalog"),
     option(TABLE, ValueType::Text, "The table in the metastore, set by the catalog"),
+    option(NTZ_COLUMNS, ValueType::Text, "The positions of `timestamp_ntz` columns, set by the catalog"),
     option(READ_ONLY, ValueType::Text, "Why the table cannot be written, set by the catalog"),
     option(
         "sink.partition-commit.policy.kind",

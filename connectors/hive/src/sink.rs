@@ -25,7 +25,7 @@ use thalweg_metastore::Metastore;
 use crate::{
     conventions::HiveConventions,
     listing::row_type,
-    options::{ADDRESS_OPTIONS, DATABASE, READ_ONLY, TABLE, client, owned},
+    options::{ADDRESS_OPTIONS, DATABASE, NTZ_COLUMNS, READ_ONLY, TABLE, client, owned},
     partitions::DEFAULT_NAME,
     registration::PartitionRegistration,
 };
@@ -40,7 +40,7 @@ const PARQUET_FOR_HIVE: [(&str, &str); 2] =
 pub fn filesystem_table(table: &TableDescriptor) -> TableDescriptor {
     let mut files = table.clone();
     files.options.retain(|name, _| {
-        let is_own = [DATABASE, TABLE, READ_ONLY, POLICY].contains(&name.as_str())
+        let is_own = [DATABASE, TABLE, NTZ_COLUMNS, READ_ONLY, POLICY].contains(&name.as_str())
             || ADDRESS_OPTIONS.iter().any(|option| option.name == name.as_str());
         !is_own && !name.starts_with("streaming-source.") && !name.starts_with('$')
     });

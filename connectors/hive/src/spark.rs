@@ -75,6 +75,16 @@ pub fn has_local_timestamps(table: &Table) -> bool {
     schema_text(table).contains("\"timestamp_ntz\"")
 }
 
+/// Returns the columns in which all timestamps are `timestamp_ntz`, in lower case.
+pub fn ntz_columns(table: &Table) -> Vec<String> {
+    let all = columns(table, |_| SqlType::TimestampLtz(6)).unwrap_or_default();
+    let is_ntz = |sql_type: &str| sql_type.contains("TIMESTAMP(") && !sql_type.contains("TIMESTAMP_LTZ(");
+    all.iter()
+        .filter(|(_, sql_type, _)| is_ntz(&sql_type.to_string()))
+        .map(|(name, ..)| name.to_lowercase())
+        .collect()
+}
+
 /// Returns the database in which a view of Spark looks for unqualified tables.
 pub fn view_database(view: &Table) -> Option<String> {
     let namespace = numbered(view, "view.catalogAndNamespace.part").into_iter().nth(1);
@@ -214,6 +224,12 @@ mod tests {
             .enumerate()
             .map(|(index, part)| (format!("{SCHEMA}.part.{index}"), (*part).to_owned()));
         Table { parameters: parts.collect(), ..Table::default() }
+    }
+
+    #[test]
+    fn an_instant_is_no_ntz_column() {
+        let schema = r#"{"fields":[{"name":"a","type":"timestamp"},{"name":"B","type":"timestamp_ntz"}]}"#;
+        assert_eq!(ntz_columns(&table(&[schema])), ["b"]);
     }
 
     #[test]

@@ -38,6 +38,9 @@ pub trait Catalog {
     fn has_time_zone(&self, name: &str) -> bool {
         name == "UTC"
     }
+
+    /// Calls `visit` with the catalog in which the query of a view finds its names, if there is such a view.
+    fn within_view(&self, _name: &[String], _visit: &mut dyn FnMut(&dyn Catalog)) {}
 }
 
 /// A table or a view.

@@ -24,12 +24,14 @@ pub struct Settings {
     /// The `key=value` of an option that Spark has stored with a view, and that the translation does not follow.
     /// Expressions that may depend on it are refused.
     pub unsupported_option: Option<String>,
+    /// Whether the statement reads Spark's instants as the local times of a zone, in which an hour may repeat.
+    pub has_ambiguous_times: bool,
 }
 
 impl Settings {
     /// Creates the settings of a new session.
     pub fn new(dialect: Dialect) -> Settings {
-        Settings { dialect, values: BTreeMap::new(), unsupported_option: None }
+        Settings { dialect, values: BTreeMap::new(), unsupported_option: None, has_ambiguous_times: false }
     }
 
     /// Applies `SET key=value`, `--hiveconf key=value`, or with the prefix `hivevar:` `--hivevar`. Refuses a
@@ -93,6 +95,11 @@ impl Settings {
     pub fn is(&self, key: &str, value: &str) -> bool {
         options::applies(self.dialect, key)
             && self.values.get(key).is_some_and(|set| set.eq_ignore_ascii_case(value))
+    }
+
+    /// Returns whether Spark's ANSI mode is on, which only a view can have.
+    pub fn is_ansi(&self) -> bool {
+        self.is("spark.sql.ansi.enabled", "true")
     }
 
     /// Returns whether `${name}` is replaced.

@@ -104,9 +104,16 @@ impl Statement {
         }
     }
 
+    fn settings_for(&self, catalog: &dyn Catalog) -> Settings {
+        let has_ambiguous_times = self.settings.dialect.has_zoned_timestamps()
+            && !catalog.has_time_zone("UTC")
+            && self.tables().iter().any(|name| spark_view::has_instants(name, catalog));
+        Settings { has_ambiguous_times, ..self.settings.clone() }
+    }
+
     /// Translates the statement to the default SQL.
     pub fn translate(&self, catalog: &dyn Catalog) -> Result<Translation> {
-        translate(&self.ast, &self.settings, catalog).map_err(|error| error.at(self.start))
+        translate(&self.ast, &self.settings_for(catalog), catalog).map_err(|error| error.at(self.start))
     }
 
     /// Translates the query of a view. Its columns get the names and types of `columns`, unless that is empty.
@@ -114,7 +121,7 @@ impl Statement {
         match &self.ast {
             ast::Statement::Query(query) => {
                 spark_view::check(query, columns, &self.settings, catalog)?;
-                query::translate_view(query, columns, &self.settings, catalog)
+                query::translate_view(query, columns, &self.settings_for(catalog), catalog)
             }
             _ => Err(Error::invalid("the text of a view must be a query").at(self.start)),
         }

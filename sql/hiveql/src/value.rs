@@ -24,6 +24,8 @@ pub struct Value {
     pub is_midnight: bool,
     /// The DECIMAL of a column with this value, if Hive's optimizer computes it with more digits than that.
     pub column_type: Option<Type>,
+    /// For a check of ANSI mode, the value without it and the condition under which that may be NULL.
+    pub unchecked: Option<Box<(Value, Value)>>,
 }
 
 /// A group key equals the expression that it was made of, whatever else is known about either.
@@ -47,7 +49,14 @@ pub enum Constant {
 impl Value {
     /// Wraps text that is safe as an operand, such as a column or anything in parentheses.
     pub fn new(sql: impl Into<String>, data_type: Type) -> Value {
-        Value { sql: sql.into(), data_type, literal: None, is_midnight: false, column_type: None }
+        Value {
+            sql: sql.into(),
+            data_type,
+            literal: None,
+            is_midnight: false,
+            column_type: None,
+            unchecked: None,
+        }
     }
 
     /// Returns a call of a function of the default SQL, or of a kernel.
@@ -210,6 +219,30 @@ impl Value {
     pub fn is_repeatable(&self) -> bool {
         self.literal.is_some() || !self.sql.contains(['(', '['])
     }
+}
+
+/// Applies `function`, and gives the result the [`Value::column_type`] that follows from those of the arguments.
+pub fn with_column_type(
+    arguments: Vec<Value>,
+    function: impl Fn(Vec<Value>) -> Result<Value>,
+) -> Result<Value> {
+    if arguments.iter().all(|argument| argument.column_type.is_none()) {
+        return function(arguments);
+    }
+    let narrowed = arguments.iter().cloned().map(|mut argument| {
+        argument.data_type = argument.column_type.take().unwrap_or(argument.data_type);
+        argument
+    });
+    let narrow = function(narrowed.collect())?.data_type;
+    let is_rounded = arguments.iter().any(|argument| argument.clone().rounded_to_column() != *argument);
+    let value = function(arguments)?;
+    if is_rounded && narrow.is_nested() && narrow != value.data_type {
+        let message =
+            "a quotient of decimal constants is not supported in a collection: cast it to a DECIMAL";
+        return Err(Error::unsupported("quotient in a collection", message));
+    }
+    let differs = matches!(narrow, Type::Decimal(..)) && narrow != value.data_type;
+    Ok(Value { column_type: differs.then_some(narrow), ..value })
 }
 
 /// Joins the text of values with commas.

@@ -73,8 +73,13 @@ pub(super) fn hiveql_inputs(catalogs: &Catalogs, dialect: SqlDialect, query: &st
 
 /// Warns that a query has the default meaning, although the session has another dialect.
 pub(crate) fn warn_of_default_meaning(Position { line, .. }: Position) {
+    let reason = if front_end().is_ok() {
+        "has syntax that only Flink SQL has"
+    } else {
+        "runs in an executable without dialects"
+    };
     tracing::warn!(
-        "the query in line {line} has syntax that only Flink SQL has, so all of it has Flink's meaning: run SET \
+        "the query in line {line} {reason}, so all of it has Flink's meaning: run SET \
          'table.sql-dialect' = 'default' before it"
     );
 }
@@ -205,6 +210,15 @@ impl NameResolver for Binder<'_> {
 
     fn current_user(&self) -> Option<String> {
         self.options().owner().map(str::to_owned)
+    }
+
+    fn within_view(&self, name: &[String], visit: &mut dyn FnMut(&dyn NameResolver)) {
+        let name = exact_name(self.catalogs, name);
+        let Ok((_, Entry::View(view))) = self.catalogs.get(&name) else { return };
+        let catalogs = self.catalogs.within(view);
+        let mut inner = Binder { catalogs: &catalogs, ..*self };
+        inner.name_scope.known_columns = self.name_scope.view_inputs.and_then(|inputs| inputs.of(view));
+        visit(&inner);
     }
 
     fn has_time_zone(&self, name: &str) -> bool {

@@ -15,7 +15,7 @@ const FUNCTIONS: &str = "any_value approx_count_distinct array_agg array_concat 
     startswith timestampadd timestampdiff to_base64 to_timestamp to_timestamp_ltz translate3 truncate \
     try_cast url_decode url_encode week";
 
-const PHRASES: [&str; 11] = [
+const PHRASES: [&str; 12] = [
     "ARRAY [",
     "MAP [",
     "AS TIMESTAMP (",
@@ -26,6 +26,7 @@ const PHRASES: [&str; 11] = [
     "FILTER ( WHERE",
     "IS JSON",
     "IS NOT JSON",
+    "LATERAL (",
     "SIMILAR TO",
 ];
 

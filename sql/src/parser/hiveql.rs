@@ -49,6 +49,8 @@ pub(crate) struct UntranslatedStatement {
     view_options: Option<Options>,
     /// The statement, if it has a query and also parses as Flink SQL, which is how earlier releases ran it.
     default_text: Option<String>,
+    /// Whether the session may be that of a script for a release without dialects.
+    may_be_legacy: bool,
     latest: Mutex<Option<Translation>>,
 }
 
@@ -58,6 +60,7 @@ impl UntranslatedStatement {
         source: Source<'_>,
         dialect: SqlDialect,
         options: &Options,
+        may_be_legacy: bool,
     ) -> Result<Option<Self>, SqlError> {
         if let Some(view) = Self::stored_view(source)? {
             return Ok(Some(view));
@@ -70,10 +73,22 @@ impl UntranslatedStatement {
             return Self::own(source, options);
         }
         let may_be_flink = dialect == SqlDialect::Hive && own.as_ref().is_some_and(has_query);
+        if may_be_flink && may_be_legacy && dialect::front_end().is_none() {
+            return Self::own(source, options);
+        }
         match Self::parse_in_dialect(source, dialect, options, own) {
             Ok(Some(mut hiveql)) if may_be_flink => {
                 hiveql.default_text = substituted(source, options).ok();
+                hiveql.may_be_legacy = may_be_legacy;
                 Ok(Some(hiveql))
+            }
+            Err(error)
+                if may_be_flink
+                    && may_be_legacy
+                    && error.code == SqlErrorCode::Syntax
+                    && substituted(source, options).is_ok() =>
+            {
+                Self::own(source, options)
             }
             // Any function may be a user's, except one whose arguments HiveQL cannot parse.
             Err(_) if may_be_flink && is_flink_only(source.text, &|name| !has_own_syntax(name)) => {
@@ -149,6 +164,7 @@ impl UntranslatedStatement {
             view: None,
             view_options: None,
             default_text: None,
+            may_be_legacy: false,
             latest: Mutex::default(),
         }
     }
@@ -229,6 +245,11 @@ impl UntranslatedStatement {
     /// Returns whether the statement is Flink SQL that Hive would refuse.
     pub(crate) fn is_flink_only(&self, is_declared: &dyn Fn(&str) -> bool) -> bool {
         self.default_text.as_ref().is_some_and(|text| is_flink_only(text, is_declared))
+    }
+
+    /// Returns the statement as a release without dialects read it, if `error` says that it is not valid HiveQL.
+    pub(crate) fn legacy_command(&self, error: &SqlError) -> Option<Command> {
+        if self.may_be_legacy && error.code == SqlErrorCode::Invalid { self.default_command() } else { None }
     }
 
     /// Returns the statement as Flink SQL, if it parses as that.

@@ -8,7 +8,7 @@ use std::{
 
 use thalweg_graph::{
     Options, SqlError,
-    options::{HIVECONF, HIVEVAR, SQL_DIALECT, SqlDialect},
+    options::{HIVECONF, HIVEVAR, SQL_DIALECT, START_IN_METASTORE, SqlDialect},
     parameters::Parameters,
     sql_error::{Position, SqlErrorCode},
     statement::Action,
@@ -242,6 +242,12 @@ impl Settings<'_> {
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()))
     }
 
+    /// Releases without dialects accepted a `SET` of the dialect. They had neither `--dialect` nor its option.
+    fn may_be_legacy(&self) -> bool {
+        matches!(self.initial.get(&SQL_DIALECT), Ok(SqlDialect::Default))
+            && !matches!(self.options.get(&START_IN_METASTORE), Ok(true))
+    }
+
     fn follow(&mut self, command: &Command) -> Result<(), SqlError> {
         match command {
             Command::Set(Some(setting)) => self.options.set_or_remove(&setting.key, Some(&setting.value)),
@@ -288,7 +294,7 @@ fn check(
              `--dialect hive` or `--dialect spark`"
         );
     }
-    let hiveql = UntranslatedStatement::parse(source, dialect, &settings.options)?;
+    let hiveql = UntranslatedStatement::parse(source, dialect, &settings.options, settings.may_be_legacy())?;
     let command = match &hiveql {
         Some(hiveql) => hiveql.outline().map_err(|error| error.at(position))?,
         None => parse(source).map_err(|error| {

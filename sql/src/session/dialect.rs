@@ -10,7 +10,7 @@ use super::{Session, lasting::looks_up};
 use crate::{
     bind::{exact_name, warn_of_default_meaning},
     error::PlanError,
-    parser::{Statement, hiveql::parse_translated},
+    parser::{Command, Statement, hiveql::parse_translated},
 };
 
 /// The default catalog that shows the metastore of the process's environment.
@@ -71,13 +71,45 @@ impl Session {
         }
         Box::pin(self.read_functions(hiveql.functions())).await;
         let translated = hiveql.translate(&self.binder(&self.state(), RuntimeMode::Batch));
-        let is_declared = |name: &str| self.catalogs.function(&[name.to_lowercase()]).is_some();
-        if translated.is_err() && hiveql.is_flink_only(&is_declared) {
-            warn_of_default_meaning(statement.position());
-            hiveql.use_default_meaning();
-            return Ok(());
+        let Err(error) = translated else { return Ok(()) };
+        let mut is_flink_sql =
+            hiveql.is_flink_only(&|name: &str| self.catalogs.function(&[name.to_lowercase()]).is_some());
+        if !is_flink_sql && let Some(command) = hiveql.legacy_command(&error) {
+            is_flink_sql = Box::pin(self.binds(&command)).await;
         }
-        Ok(translated?)
+        if !is_flink_sql {
+            return Err(error.into());
+        }
+        warn_of_default_meaning(statement.position());
+        hiveql.use_default_meaning();
+        Ok(())
+    }
+
+    /// Returns whether the queries of a command are valid in the default dialect.
+    async fn binds(&self, command: &Command) -> bool {
+        let state = self.state();
+        let command = match command {
+            Command::Explain(explain) => explain.command.as_ref(),
+            other => other,
+        };
+        let (query, inserts) = match command {
+            Command::Insert(insert) => (None, std::slice::from_ref(insert)),
+            Command::StatementSet(inserts) => (None, &inserts[..]),
+            Command::Query(query) | Command::Summarize(query) => (Some(query), &[][..]),
+            Command::CreateView(create) => (Some(&create.query), &[][..]),
+            Command::CreateTable(create) if create.query.is_some() => (create.query.as_ref(), &[][..]),
+            _ => return false,
+        };
+        if let Some(query) = query {
+            let Ok(mode) = self.mode(&[query], &state) else { return false };
+            return self.binder(&state, mode).bind_query(query).await.is_ok();
+        }
+        // Releases without dialects lacked this clause.
+        if inserts.iter().any(|insert| insert.if_not_exists) {
+            return false;
+        }
+        let Ok(mode) = self.insert_mode(inserts, &state) else { return false };
+        self.insert_roots(inserts, &state, mode).await.is_ok()
     }
 
     /// Returns a copy of the session with the declarations of a translated statement, if it has any.

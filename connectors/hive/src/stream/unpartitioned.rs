@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use datafusion::catalog::Session;
 use thalweg_connector_core::{error::Result, guarantees::LossPolicy, options::TableOptions};
+use thalweg_formats::options::HIVE_ROW_TYPE;
 use thalweg_graph::{Options, job_graph::has_legacy_plan, table::TableDescriptor};
 
 use crate::{
     definition::TableDefinition,
     error::refusal,
+    listing::row_type,
     options::{PARALLELISM, START_OFFSET},
     padding::PaddedColumns,
     sink::filesystem_table,
@@ -42,6 +44,9 @@ pub fn watched_directory(
          job without `scan.parallelism` and without its state",
     );
     let mut directory = filesystem_table(table);
+    if table.columns.iter().any(|column| column.data_type.contains("CHAR(")) {
+        directory.options.insert(HIVE_ROW_TYPE.name.to_owned(), row_type(table));
+    }
     let interval = format!("{} ms", interval.as_millis().max(1));
     directory.options.insert("source.monitor-interval".to_owned(), interval);
     Ok(Some(directory))

@@ -120,6 +120,12 @@ impl Catalog for SessionCatalog<'_> {
         self.names.current_user()
     }
 
+    fn within_view(&self, name: &[String], visit: &mut dyn FnMut(&dyn Catalog)) {
+        self.names.within_view(name, &mut |names: &dyn NameResolver| {
+            visit(&SessionCatalog::new(names, self.statement))
+        });
+    }
+
     fn has_time_zone(&self, name: &str) -> bool {
         self.names.has_time_zone(name)
     }

@@ -46,6 +46,8 @@ pub(super) fn functions() -> Vec<Builtin> {
         Builtin::internal(RANK_AS_INT, try_cast).takes(&[Kind::Any]).returns(DataType::Int32),
         to_type("spark_try_cast", try_cast),
         to_type("spark_assign", assign),
+        to_type("spark_ansi_cast", ansi_cast),
+        to_type("spark_ansi_result", ansi_result),
         Builtin::internal("spark_assign_text", assign_text).takes(&[Kind::Text, Kind::Integer]),
     ]
 }
@@ -174,4 +176,29 @@ fn assign_text(call: &Call) -> Result<ArrayRef> {
         }
         _ => Ok(text.get(row)),
     })
+}
+
+/// Casts as ANSI mode does, which fails instead of giving NULL or wrapping around.
+fn ansi_cast(call: &Call) -> Result<ArrayRef> {
+    let converted =
+        if call.return_type.is_integer() { try_cast(call)? } else { cast_argument(call, Dialect::Spark)? };
+    if converted.logical_null_count() > call.column(0)?.logical_null_count() {
+        let target = type_name(call.return_type);
+        return exec_err!(
+            "a value does not fit {target} in a view with Spark's ANSI mode; correct the data or the view"
+        );
+    }
+    Ok(converted)
+}
+
+/// `spark_ansi_result(may_be_null, result)`: fails for any other NULL.
+fn ansi_result(call: &Call) -> Result<ArrayRef> {
+    let may_be_null = call.booleans(0)?;
+    let result = call.column(1)?;
+    if (0..call.rows).any(|row| result.is_null(row) && may_be_null.get(row) == Some(false)) {
+        return exec_err!(
+            "overflow or division by zero in a view with Spark's ANSI mode; correct the data or the view"
+        );
+    }
+    Ok(result)
 }

@@ -32,6 +32,11 @@ pub fn functions() -> Vec<Builtin> {
         both!(from_unixtime, &[Kind::Integer, Kind::Text], DataType::Utf8View),
         both!(unix_timestamp, &[Kind::Text; 2], DataType::Int64),
         both!(epoch_seconds, &[Kind::Any], DataType::Int64),
+        vec![
+            Builtin::internal("spark_compared_time", compared_time)
+                .takes(&[Kind::Any, Kind::Any])
+                .returns_by(|types| Ok(types.first().cloned().unwrap_or(DataType::Null))),
+        ],
         one(
             "spark_to_timestamp",
             to_timestamp,
@@ -85,6 +90,25 @@ pub fn check_unambiguous(column: &ArrayRef, zone: Zone) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// `spark_compared_time(time, other)`: returns `time`, and fails if both are in the same repeated hour.
+fn compared_time(call: &Call) -> Result<ArrayRef> {
+    let zone = Zone::of_session(call.config);
+    let column = call.column(0)?;
+    let times = instants(&column, Zone::UTC)?;
+    let others = instants(&call.column(1)?, Zone::UTC)?;
+    let hour = TimeDelta::hours(1);
+    let check = |local: NaiveDateTime| local_time(zone.instant(local) + hour, zone);
+    for row in 0..call.rows {
+        if let Some((time, other)) = times(row)?.zip(others(row)?)
+            && (time - other).abs() < hour
+            && check(other).is_err()
+        {
+            check(time)?;
+        }
+    }
+    Ok(column)
 }
 
 fn date_format(call: &Call, dialect: Dialect) -> Result<ArrayRef> {

@@ -7,7 +7,7 @@ use arrow::{
     datatypes::{DataType, Decimal128Type, Int64Type},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
-use datafusion::common::Result;
+use datafusion::common::{Result, exec_err};
 use thalweg_hiveql::Dialect;
 use thalweg_plan::functions::{
     argument::{Call, Kind, binaries, numbers, texts},
@@ -87,6 +87,12 @@ fn conv(call: &Call, dialect: Dialect) -> Result<ArrayRef> {
         let text = or_null!(text.filter(|text| dialect == Dialect::Hive || !text.is_empty()));
         let source = or_null!(sources.get(row).filter(|base| (2..=36).contains(base))) as u32;
         let target = or_null!(targets.get(row).filter(|base| (2..=36).contains(&base.unsigned_abs())));
+        if text.is_empty() {
+            return exec_err!(
+                "`conv` of an empty string is not supported, because Hive's result depends on earlier rows; pass \
+                 nullif(text, '')"
+            );
+        }
         let has_minus = text.starts_with('-');
         let digits = text[usize::from(has_minus)..].chars().map_while(|digit| digit.to_digit(source));
         let mut value = digits

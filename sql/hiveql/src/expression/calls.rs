@@ -1,6 +1,6 @@
 //! Calls of functions: a user's first, then those that need the session, then the built-in ones.
 
-use super::{Scope, condition, over, sort_order, translate};
+use super::{Scope, ansi, condition, over, sort_order, translate};
 use crate::{
     ast::{Call, Expr, ExprKind, Name},
     catalog::{Function, FunctionResult, quote_path},
@@ -8,7 +8,7 @@ use crate::{
     error::{Error, ErrorKind, Result},
     functions::{self, Clauses},
     types::Type,
-    value::{Value, list},
+    value::{Value, list, with_column_type},
 };
 
 /// The catalog's function that calls a Java method. It takes the dialect, and then the arguments of `reflect`.
@@ -74,7 +74,10 @@ fn resolve(call: &Call, name: &str, mut arguments: Vec<Value>, scope: &dyn Scope
                 built_in => built_in,
             }
         }
-        _ => functions::call_with(name, arguments, clauses, scope.settings()),
+        _ if scope.settings().is_ansi() => ansi::call(name, arguments, &clauses, scope.settings()),
+        _ => with_column_type(arguments, |arguments| {
+            functions::call_with(name, arguments, clauses.clone(), scope.settings())
+        }),
     }
 }
 

@@ -3,6 +3,8 @@
 mod literals;
 mod access;
 mod times;
+mod ansi;
+mod repeated_hour;
 mod predicates;
 mod over;
 mod calls;
@@ -129,6 +131,7 @@ fn unary(op: UnaryOp, operand: &Expr, scope: &dyn Scope) -> Result<Value> {
         (UnaryOp::Minus, ExprKind::Literal(Literal::Number { digits, suffix })) => {
             literals::number("-", digits, *suffix, dialect)
         }
+        (UnaryOp::Minus, _) if scope.settings().is_ansi() => ansi::negative(operand, scope),
         (UnaryOp::Minus, _) => operators::negative(translate(operand, scope)?, dialect),
         (UnaryOp::Plus, _) => operators::positive(translate(operand, scope)?, dialect),
         (UnaryOp::BitNot, _) => {
@@ -148,15 +151,19 @@ fn binary(left: &Expr, op: BinaryOp, right: &Expr, scope: &dyn Scope) -> Result<
             value.literal = None;
         }
     }
-    // Only a view can have ANSI mode, in which a FLOAT and an integer meet as DOUBLE.
-    if scope.settings().is("spark.sql.ansi.enabled", "true")
+    // In ANSI mode, a FLOAT and an integer meet as DOUBLE.
+    if scope.settings().is_ansi()
         && op != BinaryOp::Concat
         && values.iter().any(|value| value.data_type.is_integer())
         && let Some(float) = values.iter_mut().find(|value| value.data_type == Type::Float)
     {
         *float = float.clone().plain_cast(&Type::Double);
     }
-    apply(op, values, [left, right], scope.settings())
+    let operator = |values| apply(op, values, [left, right], scope.settings());
+    if scope.settings().is_ansi() && ansi::is_arithmetic(op) {
+        return ansi::arithmetic(op, values, &operator);
+    }
+    repeated_hour::compare(op, values, &operator, scope.settings())
 }
 
 fn apply(op: BinaryOp, [left, right]: [Value; 2], exprs: [&Expr; 2], settings: &Settings) -> Result<Value> {
@@ -193,7 +200,13 @@ fn apply(op: BinaryOp, [left, right]: [Value; 2], exprs: [&Expr; 2], settings: &
 fn cast(operand: &Expr, target: &Type, is_try: bool, scope: &dyn Scope) -> Result<Value> {
     let dialect = scope.settings().dialect;
     let target = if target.is_text() && !dialect.casts_cut_text() { &Type::String } else { target };
-    let convert = if is_try { coercion::try_cast } else { coercion::cast };
+    let convert = if is_try {
+        coercion::try_cast
+    } else if scope.settings().is_ansi() {
+        ansi::cast
+    } else {
+        coercion::cast
+    };
     convert(translate(operand, scope)?, target, dialect)
 }
 

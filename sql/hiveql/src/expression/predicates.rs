@@ -2,7 +2,7 @@
 //!
 //! Each keeps its form if the operand is converted in one way for all its comparisons. Else it is expanded.
 
-use super::{Scope, boolean, condition, translate, translate_all};
+use super::{Scope, boolean, condition, repeated_hour, translate, translate_all};
 use crate::{
     ast::{Expr, ExprKind, LikeOp, Query},
     coercion::{cast, comparable, equal, greater, less, may_be_nan, unify},
@@ -10,7 +10,7 @@ use crate::{
     error::{Error, Result},
     functions,
     types::{Type, quote_name, quote_text},
-    value::{Value, list},
+    value::{Value, list, with_column_type},
 };
 
 pub(super) fn connect(
@@ -45,8 +45,8 @@ pub(super) fn between(
 ) -> Result<Value> {
     let dialect = scope.settings().dialect;
     let mut value = translate(operand, scope)?;
-    let low = translate(low, scope)?;
-    let high = translate(high, scope)?;
+    let low = repeated_hour::checked(translate(low, scope)?, &value, scope.settings())?;
+    let high = repeated_hour::checked(translate(high, scope)?, &value, scope.settings())?;
     if dialect.compares_text_as_double()
         && value.data_type.is_text()
         && (low.data_type.is_numeric() || high.data_type.is_numeric())
@@ -104,6 +104,7 @@ pub(super) fn in_list(operand: &Expr, members: &[Expr], negated: bool, scope: &d
     }
     let mut groups: Vec<(Value, Vec<Value>)> = Vec::new();
     for member in members {
+        let member = repeated_hour::checked(member, &value, scope.settings())?;
         let (converted, member) = comparable(value.clone(), member, dialect)?;
         match groups.iter_mut().find(|(known, _)| *known == converted) {
             Some((_, group)) => group.push(member),
@@ -268,7 +269,9 @@ pub(super) fn case(
         None => (None, branches.iter().map(|(test, _)| condition(test, scope)).collect::<Result<_>>()?),
     };
     let results = translate_all(branches.iter().map(|(_, result)| result).chain(otherwise), scope)?;
-    functions::case(operand.as_ref(), &tests, results, scope.settings().dialect)
+    with_column_type(results, |results| {
+        functions::case(operand.as_ref(), &tests, results, scope.settings().dialect)
+    })
 }
 
 /// Returns the operand and the values after `WHEN`, or else a whole condition for each branch.

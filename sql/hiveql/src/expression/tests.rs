@@ -103,3 +103,13 @@ fn bad_expressions_get_an_error_that_names_the_problem() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_function_of_a_constant_quotient_is_rounded_as_a_column() {
+    for expr in ["abs(1.0 / 3)", "coalesce(1.0 / 3, 0.5)", "CASE WHEN b THEN 1.0 / 3 END"] {
+        let sql = translated(expr, Hive);
+        assert!(sql.contains(", 6)) AS r"), "{sql}");
+    }
+    assert!(translated("round(1.0 / 3, 9)", Hive).contains(", 9)) AS r"));
+    assert!(translated("array(1.0 / 3)", Hive).contains("not supported in a collection"));
+}

@@ -8,7 +8,7 @@ use crate::{
     types::Type,
 };
 
-/// The functions whose results no option changes, unless a number overflows.
+/// The functions whose results no option changes, or that `ansi` checks.
 const FUNCTIONS: &str = "abs avg coalesce collect_list collect_set concat concat_ws count current_date \
     current_timestamp date_add date_sub datediff day dense_rank first first_value get_json_object greatest hour if \
     ifnull instr isnotnull isnull lag last last_value lead least length lower ltrim max md5 min minute month \

@@ -14,7 +14,9 @@ use crate::{
         Expr, ExprKind, FromClause, FromStep, LateralView, Name, Query, QueryBody, Sample, TableRef,
         TableSource,
     },
+    catalog::Table,
     error::{Error, Result},
+    types::{Type, quote_text},
 };
 
 pub fn translate(from: &FromClause, environment: Environment) -> Result<Relation> {
@@ -110,10 +112,41 @@ pub fn named(name: &Name, alias: &str, environment: Environment) -> Result<Relat
     if qualifier.len() == 1 {
         qualifier.insert(0, environment.translator.catalog.current_database());
     }
-    let sql = format!("{} AS {alias}", table.sql());
+    let sql = format!("{}{} AS {alias}", table.sql(), lengths_hint(&table));
     let fields = Vec::from_iter(fields);
     let order = view_order::of(&table, &fields, environment.translator.catalog);
     Ok(Relation { sql, fields, order, ..Relation::default() }.qualified(&qualifier))
+}
+
+/// Makes a scan of text outside a metastore cut CHAR and VARCHAR to their lengths, as the Hive catalog does.
+fn lengths_hint(table: &Table) -> String {
+    let is = |option: &str, value: &str| table.options.get(option).is_some_and(|given| given == value);
+    if !is("connector", "filesystem") || !is("format", "hive-text") {
+        return String::new();
+    }
+    let stored = table
+        .columns
+        .iter()
+        .filter(|column| !column.is_computed && !table.partition_keys.contains(&column.name));
+    let row = numbered_row(stored.map(|column| &column.data_type)).to_sql();
+    if !row.contains("CHAR(") {
+        return String::new();
+    }
+    format!(" /*+ OPTIONS('hive.row-type' = {}) */", quote_text(&row))
+}
+
+/// Replaces the names of all fields, which could end a hint.
+fn numbered_row<'a>(fields: impl Iterator<Item = &'a Type>) -> Type {
+    fn numbered(given: &Type) -> Type {
+        match given {
+            Type::Array(item) => Type::array(numbered(item)),
+            Type::Map(key, value) => Type::map(numbered(key), numbered(value)),
+            Type::Struct(_) => numbered_row(given.children().into_iter()),
+            Type::Other(_) => Type::String,
+            _ => given.clone(),
+        }
+    }
+    Type::Struct(fields.enumerate().map(|(index, field)| (format!("c{index}"), numbered(field))).collect())
 }
 
 fn lateral_view(mut input: Relation, view: &LateralView, environment: Environment) -> Result<Relation> {

@@ -12,7 +12,11 @@ struct OneTable;
 
 impl Catalog for OneTable {
     fn table(&self, name: &[String]) -> Result<Option<Table>, String> {
-        if matches!(name[0].as_str(), "parquet" | "orc") {
+        if matches!(name[0].as_str(), "parquet" | "orc" | "ntz") {
+            let options: &[_] = match name[0].as_str() {
+                "ntz" => &[("format", "parquet"), ("timestamp-ntz-columns", "0")],
+                format => &[("format", format)],
+            };
             return Ok(Some(Table {
                 name: name.to_vec(),
                 columns: vec![
@@ -20,9 +24,13 @@ impl Catalog for OneTable {
                     Column::new("d", Type::Date),
                     Column::new("f", Type::Float),
                 ],
-                options: [("format".to_owned(), name[0].clone())].into(),
+                options: crate::storage::owned(options),
                 ..Table::default()
             }));
+        }
+        if let Some(input) = name[0].strip_prefix("view_of_") {
+            let query = Some((Spark, format!("select * from {input}")));
+            return Ok(self.table(&[input.to_owned()])?.map(|table| Table { is_view: true, query, ..table }));
         }
         let query = match name[0].as_str() {
             "sorted" => Some("select id, upper(dt) d from t sort by d desc"),
@@ -54,6 +62,10 @@ impl Catalog for OneTable {
 
     fn current_database(&self) -> String {
         "default".to_owned()
+    }
+
+    fn within_view(&self, _: &[String], visit: &mut dyn FnMut(&dyn Catalog)) {
+        visit(self);
     }
 
     fn current_user(&self) -> Option<String> {
@@ -172,6 +184,12 @@ fn a_view_of_spark_follows_its_options_or_is_refused() {
         (ansi, "sum(id + 1) / 2, max(substring(trim(dt) from 2) || 'a') from t where dt like 'a%'", "SUM("),
         (ansi, "year(d) from orc where d > '2024-01-01' and f > 1", "`f` AS DOUBLE"),
         (ansi, "year(dt), month(dt) from t", "MONTH"),
+        (ansi, "year(concat(dt, '-01')) from t", "YEAR FROM spark_ansi_cast("),
+        (ansi, "-id from t", "spark_ansi_cast("),
+        (ansi, &format!("cast(id as decimal(38, 0)){} from t", " + id".repeat(30)), "spark_ansi_result("),
+        ("legacy.timeParserPolicy=LEGACY", "year(trim(dt)) from t", "YEAR"),
+        (tokyo, "year(ts) from ntz where ts > '2024-01-01'", "YEAR"),
+        (tokyo, "year(ts) from view_of_view_of_ntz", "YEAR"),
         ("legacy.timeParserPolicy=LEGACY", "upper(dt) from t", "`dt`"),
         ("parser.escapedStringLiterals=true", r"'\d'", r"'\d'"),
         (tokyo, "max(case when year(d) > 1 then ts else null end), min(nullif(ts, ts)) from parquet", "MAX("),
@@ -190,6 +208,7 @@ fn a_view_of_spark_follows_its_options_or_is_refused() {
         ("ansi.doubleQuotedIdentifiers=true", "\"id\" from t", "double quote"),
         ("legacy.timeParserPolicy=LEGACY", "unix_timestamp(dt) from t", "timeParserPolicy"),
         (tokyo, "year(ts) from parquet", "Asia/Tokyo"),
+        (tokyo, "year(ts) from view_of_parquet", "Asia/Tokyo"),
         (tokyo, "1 from parquet where ts > '2024-01-01'", "Asia/Tokyo"),
         (tokyo, "cast(ts as string) from parquet", "Asia/Tokyo"),
         (tokyo, "from_unixtime(id) from t", "Asia/Tokyo"),

@@ -54,9 +54,9 @@ async fn a_changelog_with_duplicates_is_normalized() {
 }
 
 #[tokio::test]
-async fn without_a_translator_only_the_queries_of_a_dialect_are_refused() {
-    let session = session_after(&format!("SET 'table.sql-dialect' = 'hive'; {CLICKS}")).await;
-    let error = session.parse_next("SELECT n / 2 FROM clicks").unwrap_err();
+async fn without_a_translator_only_a_set_of_hive_keeps_flinks_meaning() {
+    let mut session = session_after(CLICKS).await;
+    job(&mut session, "SET 'table.sql-dialect' = 'hive'; SELECT n FROM clicks").await;
+    let error = session.parse_next("SET 'table.sql-dialect' = 'spark'; SELECT n FROM clicks").unwrap_err();
     assert!(error.message.contains("lacks the dialects"), "{error}");
-    session.parse_next("RESET 'table.sql-dialect'; SELECT n / 2 FROM clicks").unwrap();
 }
