@@ -39,6 +39,11 @@ pub trait Catalog {
         name == "UTC"
     }
 
+    /// Returns whether the job restores the state of a release without dialects, whose views had no checks.
+    fn has_legacy_views(&self) -> bool {
+        false
+    }
+
     /// Calls `visit` with the catalog in which the query of a view finds its names, if there is such a view.
     fn within_view(&self, _name: &[String], _visit: &mut dyn FnMut(&dyn Catalog)) {}
 }

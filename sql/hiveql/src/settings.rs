@@ -26,12 +26,20 @@ pub struct Settings {
     pub unsupported_option: Option<String>,
     /// Whether the statement reads Spark's instants as the local times of a zone, in which an hour may repeat.
     pub has_ambiguous_times: bool,
+    /// Whether the checks of ANSI mode are left out, so that the plan fits the state of an earlier release.
+    pub has_legacy_views: bool,
 }
 
 impl Settings {
     /// Creates the settings of a new session.
     pub fn new(dialect: Dialect) -> Settings {
-        Settings { dialect, values: BTreeMap::new(), unsupported_option: None, has_ambiguous_times: false }
+        Settings {
+            dialect,
+            values: BTreeMap::new(),
+            unsupported_option: None,
+            has_ambiguous_times: false,
+            has_legacy_views: false,
+        }
     }
 
     /// Applies `SET key=value`, `--hiveconf key=value`, or with the prefix `hivevar:` `--hivevar`. Refuses a
@@ -99,7 +107,7 @@ impl Settings {
 
     /// Returns whether Spark's ANSI mode is on, which only a view can have.
     pub fn is_ansi(&self) -> bool {
-        self.is("spark.sql.ansi.enabled", "true")
+        self.is("spark.sql.ansi.enabled", "true") && !self.has_legacy_views
     }
 
     /// Returns whether `${name}` is replaced.

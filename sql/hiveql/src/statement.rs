@@ -105,10 +105,12 @@ impl Statement {
     }
 
     fn settings_for(&self, catalog: &dyn Catalog) -> Settings {
+        let has_legacy_views = catalog.has_legacy_views();
         let has_ambiguous_times = self.settings.dialect.has_zoned_timestamps()
+            && !has_legacy_views
             && !catalog.has_time_zone("UTC")
             && self.tables().iter().any(|name| spark_view::has_instants(name, catalog));
-        Settings { has_ambiguous_times, ..self.settings.clone() }
+        Settings { has_ambiguous_times, has_legacy_views, ..self.settings.clone() }
     }
 
     /// Translates the statement to the default SQL.

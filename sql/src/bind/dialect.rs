@@ -212,6 +212,10 @@ impl NameResolver for Binder<'_> {
         self.options().owner().map(str::to_owned)
     }
 
+    fn has_legacy_views(&self) -> bool {
+        self.options().0.contains_key(Self::LEGACY_DIALECT)
+    }
+
     fn within_view(&self, name: &[String], visit: &mut dyn FnMut(&dyn NameResolver)) {
         let name = exact_name(self.catalogs, name);
         let Ok((_, Entry::View(view))) = self.catalogs.get(&name) else { return };

@@ -120,6 +120,10 @@ impl Catalog for SessionCatalog<'_> {
         self.names.current_user()
     }
 
+    fn has_legacy_views(&self) -> bool {
+        self.names.has_legacy_views()
+    }
+
     fn within_view(&self, name: &[String], visit: &mut dyn FnMut(&dyn Catalog)) {
         self.names.within_view(name, &mut |names: &dyn NameResolver| {
             visit(&SessionCatalog::new(names, self.statement))

@@ -4,7 +4,7 @@
 
 use super::{Scope, boolean, condition, repeated_hour, translate, translate_all};
 use crate::{
-    ast::{Expr, ExprKind, LikeOp, Query},
+    ast::{BinaryOp, Expr, ExprKind, LikeOp, Query},
     coercion::{cast, comparable, equal, greater, less, may_be_nan, unify},
     dialect::Dialect,
     error::{Error, Result},
@@ -45,8 +45,16 @@ pub(super) fn between(
 ) -> Result<Value> {
     let dialect = scope.settings().dialect;
     let mut value = translate(operand, scope)?;
-    let low = repeated_hour::checked(translate(low, scope)?, &value, scope.settings())?;
-    let high = repeated_hour::checked(translate(high, scope)?, &value, scope.settings())?;
+    let low = translate(low, scope)?;
+    let high = translate(high, scope)?;
+    if repeated_hour::needs_expansion(&value, &[low.clone(), high.clone()], scope.settings()) {
+        let above =
+            repeated_hour::single(BinaryOp::GreaterOrEqual, ">=", [value.clone(), low], scope.settings())?;
+        let below = repeated_hour::single(BinaryOp::LessOrEqual, "<=", [value, high], scope.settings())?;
+        return Ok(Value::connect(&[above, below], "AND").negated(negated));
+    }
+    let low = repeated_hour::checked(low, &value, scope.settings())?;
+    let high = repeated_hour::checked(high, &value, scope.settings())?;
     if dialect.compares_text_as_double()
         && value.data_type.is_text()
         && (low.data_type.is_numeric() || high.data_type.is_numeric())
@@ -86,6 +94,13 @@ pub(super) fn in_list(operand: &Expr, members: &[Expr], negated: bool, scope: &d
     }
     let mut members = members_of_in(translate_all([operand].into_iter().chain(members), scope)?, dialect)?;
     let value = members.remove(0);
+    if repeated_hour::needs_expansion(&value, &members, scope.settings()) {
+        value.check_repeats(members.len())?;
+        let test =
+            |member| repeated_hour::single(BinaryOp::Equal, "=", [value.clone(), member], scope.settings());
+        let tests = members.into_iter().map(test).collect::<Result<Vec<_>>>()?;
+        return Ok(Value::connect(&tests, "OR").negated(negated));
+    }
     let mut guard = None;
     if dialect.looks_up_in_lists() {
         members.retain(|member| may_fit(member, &value.data_type));

@@ -23,11 +23,20 @@ pub(super) fn compare(
         return operator([checked(left, &right, settings)?, right]);
     }
     let checked_right = checked(right.clone(), &left, settings)?;
-    if right.is_constant() || !matches!(op, Equal | NullSafeEqual) {
+    if right.is_constant() || right.is_random() || op == NotEqual {
         return operator([left, checked_right]);
     }
-    // The plain equality remains, as the key of a join.
-    Ok(Value::connect(&[operator([left.clone(), right])?, operator([left, checked_right])?], "AND"))
+    right.check_repeats(2)?;
+    // Joins and scans need a comparison without the check. An hour's margin keeps the rows that fail the check.
+    let (_, time) = comparable(left.clone(), right, settings.dialect)?;
+    let shifted =
+        |sign: &str| Value::new(format!("({} {sign} INTERVAL '1' HOUR)", time.sql), Type::Timestamp);
+    let bound = match op {
+        Less | LessOrEqual => shifted("+"),
+        Greater | GreaterOrEqual => shifted("-"),
+        _ => time,
+    };
+    Ok(Value::connect(&[operator([left.clone(), bound])?, operator([left, checked_right])?], "AND"))
 }
 
 /// Returns `value` for a comparison with `other`. A constant is checked alone, so that scans still get the filter.
@@ -39,6 +48,21 @@ pub(super) fn checked(value: Value, other: &Value, settings: &Settings) -> Resul
     let other = if value.is_constant() { &value } else { &other };
     other.check_repeats(2)?;
     Ok(Value::call("spark_compared_time", [&value, other], Type::Timestamp))
+}
+
+/// Returns whether `BETWEEN` or `IN` must become single comparisons, because [`checked`] would hide a column of
+/// `others` from joins and scans.
+pub(super) fn needs_expansion(value: &Value, others: &[Value], settings: &Settings) -> bool {
+    others.iter().any(|other| !other.is_constant() && needs_check(value, other, settings))
+}
+
+/// Returns one comparison of such an expansion. `symbol` is the text of `op`.
+pub(super) fn single(op: BinaryOp, symbol: &str, values: [Value; 2], settings: &Settings) -> Result<Value> {
+    let operator = |[left, right]: [Value; 2]| {
+        let (left, right) = comparable(left, right, settings.dialect)?;
+        Ok(Value::infix(&left, symbol, &right, Type::Boolean))
+    };
+    compare(op, values, &operator, settings)
 }
 
 fn needs_check(left: &Value, right: &Value, settings: &Settings) -> bool {

@@ -247,3 +247,66 @@ fn options_turn_off_sparks_checks() {
         assert!(!statement.translate(&OneTable).unwrap().sql.unwrap().contains(check));
     }
 }
+
+/// The tables of [`OneTable`] in a zone with daylight saving time.
+struct InParis {
+    has_legacy_views: bool,
+}
+
+impl Catalog for InParis {
+    fn table(&self, name: &[String]) -> Result<Option<Table>, String> {
+        OneTable.table(name)
+    }
+
+    fn function(&self, _: &[String], _: &[Type]) -> Result<Option<Function>, String> {
+        Ok(None)
+    }
+
+    fn catalog_type(&self, name: &[String]) -> String {
+        OneTable.catalog_type(name)
+    }
+
+    fn current_database(&self) -> String {
+        OneTable.current_database()
+    }
+
+    fn current_user(&self) -> Option<String> {
+        None
+    }
+
+    fn has_time_zone(&self, name: &str) -> bool {
+        name == "Europe/Paris"
+    }
+
+    fn has_legacy_views(&self) -> bool {
+        self.has_legacy_views
+    }
+}
+
+#[test]
+fn a_checked_comparison_keeps_plain_columns_for_joins_and_scans() {
+    for (condition, part) in [
+        ("a.ts = b.ts", "(a.ts = b.ts) AND"),
+        ("a.ts in (b.ts)", "(a.ts = b.ts) AND"),
+        ("a.ts < b.ts", "(a.ts < (b.ts + INTERVAL '1' HOUR)) AND"),
+        ("a.ts between b.ts and b.d", "(a.ts >= (b.ts - INTERVAL '1' HOUR)) AND"),
+        ("'2024-01-01 10:00:00' between a.ts and b.ts", ">= a.ts)"),
+    ] {
+        let query = parse(Spark, &format!("select 1 from parquet a join parquet b on {condition}"));
+        let sql = query.translate_view(&[], &InParis { has_legacy_views: false }).unwrap().replace('`', "");
+        assert!(sql.contains(part) && sql.contains("spark_compared_time("), "{sql}");
+    }
+}
+
+#[test]
+fn a_view_has_no_checks_for_the_state_of_an_earlier_release() {
+    let text = "select id + 1 from t, parquet a, parquet b where a.ts < b.ts";
+    let mut view = parse(Spark, text);
+    view.settings.values.insert("spark.sql.ansi.enabled".to_owned(), "true".to_owned());
+    for has_legacy_views in [false, true] {
+        let sql = view.translate_view(&[], &InParis { has_legacy_views }).unwrap();
+        for check in ["spark_ansi_cast(", "spark_compared_time("] {
+            assert_eq!(sql.contains(check), !has_legacy_views, "{sql}");
+        }
+    }
+}

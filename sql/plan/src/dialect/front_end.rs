@@ -92,6 +92,11 @@ pub trait NameResolver {
     /// Returns whether the session's time zone has the offsets of the named one.
     fn has_time_zone(&self, name: &str) -> bool;
 
+    /// Returns whether the job restores the state of a release without dialects, whose views had no checks.
+    fn has_legacy_views(&self) -> bool {
+        false
+    }
+
     /// Calls `visit` with the resolver for the names in the query of a view, if there is such a view.
     fn within_view(&self, _name: &[String], _visit: &mut dyn FnMut(&dyn NameResolver)) {}
 }
