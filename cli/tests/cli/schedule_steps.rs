@@ -153,6 +153,7 @@ fn steps_keep_to_what_the_operator_allows() {
         ("IF PATH_EXISTS('$SITE/closed') THEN; END IF;", "`security.paths.allow`"),
         ("CALL system.touch_file('$SITE/open/full');", "is not an empty file"),
         ("CALL system.move_path('$SITE/open/other', '$SITE/open/full');", "exists already"),
+        ("CALL system.move_path('$SITE/open/none', '$SITE/open/full');", "the source does not exist"),
         ("IF TRUE THEN; CALL system.fail('a');", "has no `END IF;`"),
         ("IF TRUE THEN; SET 'hivevar.a' = '1'; END IF;", "cannot outlast its branch"),
     ] {

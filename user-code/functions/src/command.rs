@@ -15,7 +15,7 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::{Attempt, FailureKind};
 use thalweg_plan::step::CommandStep;
-use thalweg_subprocess::{CommandEnd, GRACE_PERIOD, run_command};
+use thalweg_subprocess::{CommandEnd, PAUSE_MAX, run_command};
 use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
 
 /// How long a command runs without the worker's lease. The lease often expires during a leader change, and a
@@ -40,9 +40,9 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
         tokio::fs::copy(&copy.path, directory.join(file)).await.map_err(unwritten)?;
     }
 
-    // The earlier attempt may be on a worker that is cut off.
+    // The earlier attempt may be on a worker that is cut off, paused, or first one and then the other.
     if attempt.number > 0 && !lease.takeover_delay.is_zero() {
-        sleep(lease.takeover_delay + WITHOUT_LEASE_MAX + GRACE_PERIOD).await;
+        sleep(lease.takeover_delay + WITHOUT_LEASE_MAX + PAUSE_MAX).await;
     }
     lease.wait().await;
 

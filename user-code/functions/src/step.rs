@@ -81,15 +81,18 @@ struct StepWriter {
 }
 
 impl StepWriter {
-    /// Runs a file operation under the lease. It starts again if the lease expires and is renewed.
-    async fn with_lease<F: Future<Output = Result<()>>>(&self, operation: impl Fn() -> F) -> Result<()> {
-        if self.attempt.number > 0 {
+    /// Runs a file operation under the lease. It starts again if the lease expires and is renewed. Its argument
+    /// is whether it may have started before.
+    async fn with_lease<F: Future<Output = Result<()>>>(&self, operation: impl Fn(bool) -> F) -> Result<()> {
+        let mut was_interrupted = self.attempt.number > 0;
+        if was_interrupted {
             tokio::time::sleep(self.lease.takeover_delay).await;
         }
         loop {
-            if let Some(result) = self.lease.run(operation()).await {
+            if let Some(result) = self.lease.run(operation(was_interrupted)).await {
                 return result;
             }
+            was_interrupted = true;
         }
     }
 }
@@ -111,13 +114,14 @@ impl SinkWriter for StepWriter {
             Some(Step::Command(step)) => {
                 command::run(&self.env, step, self.attempt, self.lease.clone()).await?
             }
-            Some(Step::Delete(path)) => self.with_lease(|| operations::delete(files, path)).await?,
+            Some(Step::Delete(path)) => self.with_lease(|_| operations::delete(files, path)).await?,
             Some(Step::CreateDirectory(path)) => {
-                self.with_lease(|| operations::create_directory(files, path)).await?
+                self.with_lease(|_| operations::create_directory(files, path)).await?
             }
-            Some(Step::Touch(path)) => self.with_lease(|| operations::touch(files, path)).await?,
+            Some(Step::Touch(path)) => self.with_lease(|_| operations::touch(files, path)).await?,
             Some(Step::Move { source, target }) => {
-                self.with_lease(|| operations::rename(files, source, target)).await?
+                self.with_lease(|was_interrupted| operations::rename(files, source, target, was_interrupted))
+                    .await?
             }
             Some(Step::Fail(message)) => return Err(Error::Invalid(message.clone())),
         }

@@ -16,7 +16,9 @@ use crate::{child::spawn_when_closed, output::LastLines};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between `SIGTERM` and `SIGKILL`, in which `spark-submit` can stop its application.
-pub const GRACE_PERIOD: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// How long a command runs on while this process is paused. It must exceed `GRACE_PERIOD`.
+pub const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long the last output is awaited. A process that has left the group may hold the pipe open.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 const OUTPUT_BYTES_MAX: usize = 8 << 20;
@@ -34,7 +36,7 @@ pub struct CommandEnd {
 
 /// Blocks until the command has ended, and stops it once `must_stop` holds. `name` stands for it in the log.
 pub fn run_command(name: &str, mut command: Command, must_stop: &dyn Fn() -> bool) -> io::Result<CommandEnd> {
-    let group = ProcessGroup::start()?;
+    let group = ProcessGroup::start(PAUSE_MAX)?;
     let (pipe, printed) = io::pipe()?;
     command.process_group(group.id()).stdin(Stdio::null()).stdout(printed.try_clone()?).stderr(printed);
 
@@ -53,7 +55,10 @@ pub fn run_command(name: &str, mut command: Command, must_stop: &dyn Fn() -> boo
     let mut process = spawn_when_closed(&mut command)?;
     // It holds the writing end of the pipe.
     drop(command);
-    let status = wait_unless(&mut process, must_stop)?;
+    let status = wait_unless(&mut process, &|| {
+        group.send_heartbeat();
+        must_stop()
+    })?;
     if status.is_none() {
         group.signal(libc::SIGTERM);
         // The output ends with the last process. A script may end before the program that it has started.
@@ -80,18 +85,29 @@ fn wait_unless(process: &mut Child, must_stop: &dyn Fn() -> bool) -> io::Result<
 }
 
 /// A process group that is killed on drop. Its leader is a shell that kills the group when its input closes,
-/// which also happens if this process is killed.
+/// which also happens if this process is killed, or when the heartbeats stop.
 struct ProcessGroup(Child);
 
 impl ProcessGroup {
-    fn start() -> io::Result<Self> {
+    fn start(pause_max: Duration) -> io::Result<Self> {
+        const SCRIPT: &str = "trap '' TERM; trap 'seconds=0' WINCH; exec 3<&0
+            { read line <&3; kill -s KILL 0; } &
+            seconds=0
+            while [ $seconds -lt $1 ]; do sleep 1 || read line; seconds=$((seconds + 1)); done
+            kill -s KILL 0";
         let mut leader = Command::new("/bin/sh");
-        leader.args(["-c", "trap '' TERM; read line; kill -s KILL 0"]).env_clear().process_group(0);
+        leader.args(["-c", SCRIPT, "sh"]).arg(pause_max.as_secs().to_string()).env_clear().process_group(0);
         leader.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Self)
     }
 
     fn id(&self) -> i32 {
         self.0.id().cast_signed()
+    }
+
+    /// Uses a signal that the shell ignores until it has set its trap.
+    fn send_heartbeat(&self) {
+        // SAFETY: the leader has not been waited for, so its id still names it.
+        unsafe { libc::kill(self.id(), libc::SIGWINCH) };
     }
 
     fn signal(&self, signal: i32) {
@@ -155,8 +171,20 @@ mod tests {
     }
 
     #[test]
+    fn a_group_lasts_only_while_it_gets_heartbeats() {
+        let group = ProcessGroup::start(Duration::from_secs(3)).unwrap();
+        let sleep = |seconds: &str| Command::new("sleep").arg(seconds).process_group(group.id()).spawn();
+        let status = wait_unless(&mut sleep("4").unwrap(), &|| {
+            group.send_heartbeat();
+            false
+        });
+        assert!(status.unwrap().unwrap().success());
+        assert!(!sleep("100").unwrap().wait().unwrap().success());
+    }
+
+    #[test]
     fn a_group_ends_when_its_parent_is_gone() {
-        let mut group = ProcessGroup::start().unwrap();
+        let mut group = ProcessGroup::start(Duration::from_secs(1_000)).unwrap();
         let mut member = Command::new("sleep").arg("100").process_group(group.id()).spawn().unwrap();
         drop(group.0.stdin.take());
         assert!(!member.wait().unwrap().success());

@@ -14,5 +14,5 @@ mod command;
 
 pub use cancel::{IsCancelled, is_cancelled, unless_cancelled};
 pub use child::{Child, Error, Fault, Limits, resident_bytes};
-pub use command::{CommandEnd, GRACE_PERIOD, run_command};
+pub use command::{CommandEnd, PAUSE_MAX, run_command};
 pub use progress::{PROGRESS_VARIABLE, Progress};

@@ -97,7 +97,8 @@ pub async fn touch(files: &FileSystems, path: &str) -> Result<()> {
 }
 
 /// Renames `source` to `target`, or moves its matches into `target` if that is a directory. Replaces nothing.
-pub async fn rename(files: &FileSystems, source: &str, target: &str) -> Result<()> {
+/// The source may be gone only if `was_interrupted`, because the earlier attempt may have moved it.
+pub async fn rename(files: &FileSystems, source: &str, target: &str, was_interrupted: bool) -> Result<()> {
     let from = locate(files, source)?;
     let to = locate(files, target)?;
     let file_system = &to.file_system;
@@ -109,7 +110,11 @@ pub async fn rename(files: &FileSystems, source: &str, target: &str) -> Result<(
     check_no_cluster_files(&from, &found).await?;
     let existing = file_system.status(&to.path).await?;
     if found.is_empty() {
-        existing.ok_or_else(|| Error::NotFound { path: from.url() })?;
+        if !was_interrupted || existing.is_none() {
+            return Err(refused(
+                "the source does not exist; if that is expected, test it with `IF PATH_EXISTS(..)`",
+            ));
+        }
         tracing::warn!("`{source}` does not exist and `{target}` does, so it counts as moved");
         return Ok(());
     }

@@ -59,8 +59,22 @@ impl Repetition {
         let repeated = repeated(&unchanged, &statements[first..], is_overtaken);
         check_moves(&unchanged, &repeated)?;
         let again = unchanged.iter().zip(&repeated).filter(|(_, is_repeated)| **is_repeated);
-        let later = predecessors(&finished[first..], &statements[first..]).into_iter();
-        let later = statements[first..].iter().zip(later.map(|earlier| files(first + earlier?)));
+        let earlier = predecessors(&finished[first..], &statements[first..]);
+        // The statement that has failed may have moved files too. After an edit, its place is unknown.
+        let started = if first == finished.len() { first + 1 } else { statements.len() };
+        for (index, writer) in statements.iter().enumerate() {
+            let record = match unchanged.get(index) {
+                Some(it) => (repeated[index] && it.moved_by.is_none()).then_some(index),
+                None => earlier[index - first].map(|at| first + at),
+            };
+            let lost = record.filter(|at| files(*at).is_some_and(|(written, left)| left < written));
+            if let Some(written) = lost.and_then(|at| finished[at].files()) {
+                let has_run = |at: &usize| *at >= first || finished[*at].decision().is_none();
+                let later = (index + 1..started).filter(has_run).filter_map(|at| statements.get(at));
+                check_lost_files(writer, &written.paths, later)?;
+            }
+        }
+        let later = statements[first..].iter().zip(earlier.into_iter().map(|at| files(first + at?)));
         check_appends(again.map(|(it, _)| (it.statement, it.files)).chain(later))?;
         let skipped = repeated.iter().take_while(|is_repeated| !**is_repeated).count();
         let record = |(index, statement): (usize, &JobStatement)| match repeated.get(index) {
@@ -147,6 +161,22 @@ fn check_moves(finished: &[Finished], repeated: &[bool]) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Fails if one of the `later` statements may have moved the files that `writer` has lost in `paths`.
+fn check_lost_files<'a>(
+    writer: &JobStatement,
+    paths: &[String],
+    mut later: impl Iterator<Item = &'a JobStatement>,
+) -> Result<(), String> {
+    match later.find(|statement| paths.iter().any(|path| statement.may_move(path))) {
+        None => Ok(()),
+        Some(mover) => Err(format!(
+            "files of the statement on line {} are gone, and line {} may have moved them, so writing them again \
+             could double rows: remove that run's rows, and repeat the whole run with `backfill`",
+            writer.line, mover.line
+        )),
+    }
 }
 
 /// Fails if a statement would append rows beside those that remain of its first execution. Each of the `executed`
@@ -299,6 +329,27 @@ mod tests {
         );
         let error = after(&format!("{load};INSERT INTO s SELECT 2"), "0-0").unwrap_err();
         assert!(error.contains("line 2 has moved its files"), "{error}");
+    }
+
+    #[test]
+    fn files_that_a_step_may_have_moved_are_not_written_again() {
+        for step in [
+            "CALL system.run_command(ARRAY['publish.sh'])",
+            "CALL system.move_path('/s/*.csv', '/t')",
+            "CALL system.move_path('hdfs://nn/{r,s}', '/t')",
+            "CALL system.move_path(target => '/t', source => '/s')",
+            "LOAD DATA INPATH '/s/dt=1' INTO t",
+        ] {
+            let script = format!("INSERT INTO s SELECT 1;{step};INSERT INTO u SELECT 2");
+            assert_eq!(lines(&script, "2-", false), Ok(vec![3]), "{step}");
+            let edited = script.replace("SELECT 1", "SELECT 3");
+            for (new, files) in [(&script, "0-"), (&script, "0"), (&edited, "0-")] {
+                let error = lines_after_edit(&script, new, files, false).unwrap_err();
+                assert!(error.contains("line 2 may have moved them"), "{step}: {error}");
+            }
+            let not_reached = format!("INSERT INTO s SELECT 1;INSERT INTO u SELECT 2;{step}");
+            assert_eq!(lines(&not_reached, "0", false), Ok(vec![1, 2, 3]), "{step}");
+        }
     }
 
     #[test]

@@ -33,6 +33,8 @@ pub struct JobStatement {
     pub(super) writes: Vec<Write>,
     /// The source of its `LOAD DATA` or `move_path`.
     moved_path: Option<String>,
+    /// Whether it calls `run_command` or `move_path`.
+    is_command_or_move: bool,
     /// The `IF` or `ELSE` of each branch around it, numbered in the script's order.
     pub(super) branches: Vec<usize>,
 }
@@ -163,6 +165,7 @@ impl JobStatement {
             names,
             writes: description.writes.iter().filter(changes_rows).cloned().collect(),
             moved_path: moved_path(text, description.is_hiveql),
+            is_command_or_move: is_command_or_move(text, description.is_hiveql),
             branches: scope.branches.clone(),
         }
     }
@@ -180,6 +183,27 @@ impl JobStatement {
         };
         path_of(directory).starts_with(path_of(source))
     }
+
+    /// Returns false only if the statement certainly moves no file of this directory.
+    pub(super) fn may_move(&self, directory: &str) -> bool {
+        let Some(source) = &self.moved_path else { return self.is_command_or_move };
+        let is_fixed = |part: &&str| !part.contains(['*', '?', '{', '[']);
+        let base = Vec::from_iter(source.split('/').take_while(is_fixed)).join("/");
+        let base = path_of(&base);
+        let directory = path_of(directory);
+        base.is_relative()
+            || directory.is_relative()
+            || directory.starts_with(base)
+            || base.starts_with(directory)
+    }
+}
+
+fn is_command_or_move(text: &str, is_hiveql: bool) -> bool {
+    let mut words = lexer::tokens_in(text, is_hiveql);
+    words.retain(|token| matches!(token.kind, Kind::Word | Kind::Name));
+    let [call, _, procedure, ..] = &words[..] else { return false };
+    let name = procedure.text.trim_matches(['`', '"']).to_lowercase();
+    call.is_word("CALL") && matches!(name.as_str(), "run_command" | "move_path")
 }
 
 fn moved_path(text: &str, is_hiveql: bool) -> Option<String> {
