@@ -21,7 +21,7 @@ use datafusion::{
     },
     physical_plan::{
         ExecutionPlan, empty::EmptyExec, execute_stream, execution_plan::reset_plan_states,
-        joins::HashJoinExec,
+        joins::HashJoinExec, sorts::sort::SortExec,
     },
 };
 use futures::StreamExt as _;
@@ -79,6 +79,12 @@ impl SubPlan {
 
     /// Like [`Self::run`], for output that need not fit into memory.
     pub fn start(&self, plan: &Arc<dyn ExecutionPlan>, rows: Vec<Vec<RecordBatch>>) -> Result<PlanOutput> {
+        let batch_rows = self.context.session_config().batch_size();
+        let input_rows: usize = rows.iter().flatten().map(RecordBatch::num_rows).sum();
+        // A sort reserves the strings of all rows again for each of its output batches, so it must have only one.
+        let is_large_sort = input_rows > batch_rows && plan.exists(|node| Ok(node.is::<SortExec>()))?;
+        let context =
+            if is_large_sort { self.context_with_batch_rows(input_rows) } else { Arc::clone(&self.context) };
         let mut rows = rows.into_iter();
         let ready = Arc::clone(plan).transform_up(|node| {
             if !node.is::<EmptyExec>() {
@@ -93,17 +99,14 @@ impl SubPlan {
             let batches = if self.accepts_multiple_batches {
                 batches
             } else {
-                in_own_batches(
-                    concat_batches(&schema, &batches)?,
-                    self.context.session_config().batch_size(),
-                )?
+                in_own_batches(concat_batches(&schema, &batches)?, batch_rows)?
             };
             let source = MemorySourceConfig::try_new_exec(&[batches], schema, None)?;
             Ok(Transformed::yes(source as Arc<dyn ExecutionPlan>))
         });
         // A hash join would otherwise reuse its hash table from the previous run.
         let fresh = reset_plan_states(ready.data()?)?;
-        let mut stream = execute_stream(fresh, Arc::clone(&self.context))?;
+        let mut stream = execute_stream(fresh, context)?;
         // Disable tokio's cooperative budget. Once exhausted, it would make the plan yield to a runtime that
         // is blocked here.
         let computed = std::iter::from_fn(move || {
@@ -111,8 +114,26 @@ impl SubPlan {
         });
         let computed = computed.filter(|batch| !batch.as_ref().is_ok_and(|batch| batch.num_rows() == 0));
         let schema = Arc::clone(&self.schema);
-        Ok(Box::new(computed.map(move |batch| Ok(with_schema(&batch?, &schema)?))))
+        let computed =
+            computed.map(move |batch| -> Result<RecordBatch> { Ok(with_schema(&batch?, &schema)?) });
+        if !is_large_sort {
+            return Ok(Box::new(computed));
+        }
+        Ok(Box::new(computed.flat_map(move |batch| match batch {
+            Ok(batch) => Vec::from_iter(slices(&batch, batch_rows).map(Ok)),
+            Err(error) => vec![Err(error)],
+        })))
     }
+
+    fn context_with_batch_rows(&self, rows: usize) -> Arc<TaskContext> {
+        let config = self.context.session_config().clone().with_batch_size(rows);
+        Arc::new(TaskContext::default().with_session_config(config).with_runtime(self.context.runtime_env()))
+    }
+}
+
+fn slices(batch: &RecordBatch, batch_rows: usize) -> impl Iterator<Item = RecordBatch> {
+    let count = batch.num_rows();
+    (0..count).step_by(batch_rows).map(move |first| batch.slice(first, batch_rows.min(count - first)))
 }
 
 /// Divides `rows` into batches with buffers of their own. DataFusion would cut them into slices, and a sort
@@ -127,4 +148,38 @@ fn in_own_batches(rows: RecordBatch, batch_rows: usize) -> Result<Vec<RecordBatc
         Ok(compacted(&take_record_batch(&rows, &own)?)?)
     };
     (0..count).step_by(batch_rows).map(copy).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::{ArrayRef, StringViewArray};
+    use datafusion::{
+        physical_expr::{PhysicalSortExpr, expressions::col},
+        prelude::SessionConfig,
+    };
+
+    use super::*;
+
+    fn strings(numbers: impl Iterator<Item = u32>) -> RecordBatch {
+        let column = StringViewArray::from_iter_values(numbers.map(|number| format!("{number:0100}")));
+        RecordBatch::try_from_iter([("s", Arc::new(column) as ArrayRef)]).unwrap()
+    }
+
+    #[test]
+    fn a_sort_of_many_batches_reserves_their_strings_once() {
+        // One megabyte in 20 batches.
+        let rows = strings((0..10_000).rev());
+        let schema = rows.schema();
+        let runtime = RuntimeEnvBuilder::new().with_memory_limit(5 << 20, 1.0).build_arc().unwrap();
+        let config = SessionConfig::new().with_batch_size(500);
+        let context = TaskContext::default().with_session_config(config).with_runtime(runtime);
+        let key = PhysicalSortExpr::new_default(col("s", &schema).unwrap());
+        let sort = SortExec::new([key].into(), Arc::new(EmptyExec::new(Arc::clone(&schema))));
+        let plan = SubPlan::new(Arc::new(sort), &context, Arc::clone(&schema)).unwrap();
+
+        let sorted = plan.run(plan.plan(), vec![vec![rows]]).unwrap();
+
+        assert_eq!(sorted.len(), 20);
+        assert_eq!(concat_batches(&schema, &sorted).unwrap(), strings(0..10_000));
+    }
 }

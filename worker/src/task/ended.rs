@@ -196,7 +196,11 @@ pub fn message(error: &DataFusionError) -> String {
         },
         DataFusionError::ObjectStore(inner) => message_of_any(inner.as_ref()),
         DataFusionError::ResourcesExhausted(text) => {
-            format!("{text}; raise `{}` or the parallelism", options::PROCESS_MEMORY.name)
+            format!(
+                "{}; raise `{}` or the parallelism",
+                allocation_failure(text),
+                options::PROCESS_MEMORY.name
+            )
         }
         error => reworded(&error.message()),
     };
@@ -204,6 +208,17 @@ pub fn message(error: &DataFusionError) -> String {
         Some((text, _)) => text.to_owned(),
         None => text,
     }
+}
+
+/// DataFusion lists the largest consumers in lines of their own, before the reason.
+fn allocation_failure(text: &str) -> String {
+    let Some((list, reason)) = text.split_once("\nError: ") else { return text.to_owned() };
+    let consumers = Vec::from_iter(list.lines().filter_map(|line| {
+        let (name, rest) = line.trim().rsplit_once('#')?;
+        let size = rest.split_once(" consumed ")?.1.split(',').next()?;
+        Some(format!("{name} holds {size}"))
+    }));
+    format!("memory allocation failed: {reason} ({})", consumers.join(", "))
 }
 
 fn message_of_any(error: &(dyn Error + 'static)) -> String {
@@ -269,6 +284,16 @@ mod tests {
             TaskError::of_operators(other, &dirs),
             TaskError::Failed { kind: FailureKind::Io, .. }
         ));
+    }
+
+    #[test]
+    fn a_failed_allocation_is_one_line() {
+        let pool = crate::spill_pool::SpillPool::new(1 << 20).handle(None);
+        let memory = datafusion::execution::memory_pool::MemoryConsumer::new("Join").register(&pool);
+        memory.try_grow(4096).unwrap();
+        let message = message(&memory.try_grow(4 << 20).unwrap_err());
+        assert!(message.starts_with("memory allocation failed: Join needs 4.0 MB more"), "{message}");
+        assert!(message.contains("(Join holds 4.0 KB); raise") && !message.contains('\n'), "{message}");
     }
 
     #[test]
