@@ -117,7 +117,7 @@ impl DecodeRecords for AvroRecords {
             };
             return Err(format!(
                 "{reason} (declare the columns in the order of the writer's fields, with NOT NULL where a \
-                 field is no union with null)"
+                 field is no union with null; records with a schema registry's header need `avro-confluent`)"
             ));
         }
         let rows = RowReader::finish(rows)?;
