@@ -1,8 +1,7 @@
 //! Formats and parses timestamps by a pattern, in the session's time zone.
 
 use arrow::{
-    array::{ArrayRef, AsArray as _},
-    compute::nullif,
+    array::ArrayRef,
     datatypes::{DataType, Int64Type, TimeUnit},
 };
 use chrono::{DateTime, Datelike, FixedOffset, NaiveDateTime, TimeDelta};
@@ -12,7 +11,7 @@ use thalweg_hiveql::{
     functions::date_pattern::{self, PatternItem, Purpose},
 };
 use thalweg_plan::functions::{
-    argument::{Call, Kind, Text, booleans, numbers, texts},
+    argument::{Call, Kind, Text, numbers, texts},
     builtin::Builtin,
     date_time::{DateTimes, timestamps},
     numerals::push_padded,
@@ -33,14 +32,6 @@ pub fn functions() -> Vec<Builtin> {
         both!(from_unixtime, &[Kind::Integer, Kind::Text], DataType::Utf8View),
         both!(unix_timestamp, &[Kind::Text; 2], DataType::Int64),
         both!(epoch_seconds, &[Kind::Any], DataType::Int64),
-        vec![
-            Builtin::internal("spark_compared_time", compared_time)
-                .takes(&[Kind::Any, Kind::Any])
-                .returns_by(|types| Ok(types.first().cloned().unwrap_or(DataType::Null))),
-            Builtin::internal("spark_repeated_time", repeated_time)
-                .takes(&[Kind::Any])
-                .returns_by(|types| Ok(types.first().cloned().unwrap_or(DataType::Null))),
-        ],
         one(
             "spark_to_timestamp",
             to_timestamp,
@@ -94,36 +85,6 @@ pub fn check_unambiguous(column: &ArrayRef, zone: Zone) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// `spark_compared_time(time, other)`: returns `time`, and fails if both are in the same repeated hour.
-fn compared_time(call: &Call) -> Result<ArrayRef> {
-    let zone = Zone::of_session(call.config);
-    let column = call.column(0)?;
-    let times = instants(&column, Zone::UTC)?;
-    let others = instants(&call.column(1)?, Zone::UTC)?;
-    let hour = TimeDelta::hours(1);
-    let check = |local: NaiveDateTime| local_time(zone.instant(local) + hour, zone);
-    for row in 0..call.rows {
-        if let Some((time, other)) = times(row)?.zip(others(row)?)
-            && (time - other).abs() < hour
-            && check(other).is_err()
-        {
-            check(time)?;
-        }
-    }
-    Ok(column)
-}
-
-/// `spark_repeated_time(time)`: returns `time` if it is in a repeated hour, and else NULL.
-fn repeated_time(call: &Call) -> Result<ArrayRef> {
-    let zone = Zone::of_session(call.config);
-    let column = call.column(0)?;
-    let instant = instants(&column, zone)?;
-    let is_unique = booleans(call.rows, |row| {
-        Ok(instant(row)?.map(|first| local_time(first + TimeDelta::hours(1), zone).is_ok()))
-    })?;
-    Ok(nullif(&column, is_unique.as_boolean())?)
 }
 
 fn date_format(call: &Call, dialect: Dialect) -> Result<ArrayRef> {

@@ -14,6 +14,7 @@ mod regexes;
 mod urls;
 mod pattern_parser;
 mod date_texts;
+mod repeated_hour;
 mod dates;
 mod arrays;
 mod json_text;
@@ -32,6 +33,7 @@ pub fn functions() -> Vec<Builtin> {
         regexes::functions(),
         urls::functions(),
         date_texts::functions(),
+        repeated_hour::functions(),
         dates::functions(),
         arrays::functions(),
         json_paths::functions(),

@@ -1,6 +1,6 @@
 //! Elements of arrays, values of maps and fields of structs.
 
-use super::{Scope, translate};
+use super::{Scope, repeated_hour, translate};
 use crate::{
     ast::Expr,
     coercion::cast,
@@ -54,7 +54,7 @@ pub(super) fn index(base: &Expr, index: &Expr, scope: &dyn Scope) -> Result<Valu
             let index = match &**key {
                 Type::Varchar(_) => cast(index, &Type::String, dialect)?,
                 key if key.is_exact() && index.data_type.is_numeric() => index,
-                key => cast(index, key, dialect)?,
+                key => repeated_hour::unambiguous(cast(index, key, dialect)?, scope.settings()),
             };
             Ok(Value::call("map_value", [&base, &index], (**value).clone()))
         }

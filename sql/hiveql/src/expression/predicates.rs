@@ -215,6 +215,9 @@ pub(super) fn in_query(operand: &Expr, query: &Query, negated: bool, scope: &dyn
     for (value, column) in values.iter_mut().zip(&mut converted) {
         let pair = members_of_in(vec![value.clone(), column.clone()], dialect)?;
         (*value, *column) = comparable(pair[0].clone(), pair[1].clone(), dialect)?;
+        if !value.is_midnight {
+            *column = repeated_hour::unambiguous(column.clone(), scope.settings());
+        }
     }
     if converted != columns {
         sql = format!("SELECT {} FROM ({sql}) AS `$in` ({})", list(&converted), list(&columns));
@@ -312,12 +315,13 @@ fn simple_tests(
     let mut converted = Vec::new();
     for test in &tests {
         let (left, right) = comparable(value.clone(), test.clone(), dialect)?;
-        if *operand.get_or_insert_with(|| left.clone()) != left {
+        if *operand.get_or_insert_with(|| left.clone()) != left
+            || repeated_hour::needs_check(&value, test, scope.settings())
+        {
             value.check_repeats(tests.len())?;
-            return Ok((
-                None,
-                tests.into_iter().map(|test| equal(value.clone(), test, dialect)).collect::<Result<_>>()?,
-            ));
+            let is_equal =
+                |test| repeated_hour::single(BinaryOp::Equal, "=", [value.clone(), test], scope.settings());
+            return Ok((None, tests.into_iter().map(is_equal).collect::<Result<_>>()?));
         }
         converted.push(right);
     }

@@ -13,6 +13,10 @@ use crate::{
     value::{Value, list},
 };
 
+/// The functions that compare the elements of arrays, or their arguments.
+const COMPARE_ELEMENTS: &str = "array_contains array_distinct array_except array_intersect array_max array_min \
+    array_position array_remove array_sort array_union arrays_overlap greatest least nullif sort_array";
+
 /// Applies `operator`, with a check if it compares timestamps.
 pub(super) fn compare(
     op: BinaryOp,
@@ -25,6 +29,17 @@ pub(super) fn compare(
         matches!(op, Equal | NullSafeEqual | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual);
     if !compares || !needs_check(&left, &right, settings) {
         return operator([left, right]);
+    }
+    if left.data_type.is_nested() {
+        [&left, &right].iter().try_for_each(|value| value.check_repeats(3))?;
+        let check = check(&time_in(&left), &time_in(&right).sql);
+        let test = operator([left, right])?;
+        // A join needs the plain equality.
+        return Ok(if op == Equal {
+            Value::connect(&[test, check], "AND")
+        } else {
+            after_checks(&[check], test)
+        });
     }
     if left.is_constant() {
         return operator([checked(left, &right, settings)?, right]);
@@ -60,7 +75,21 @@ pub(super) fn checked(value: Value, other: &Value, settings: &Settings) -> Resul
 /// Returns whether `BETWEEN` or `IN` must become single comparisons, because [`checked`] would hide a column of
 /// `others` from joins and scans.
 pub(super) fn needs_expansion(value: &Value, others: &[Value], settings: &Settings) -> bool {
-    others.iter().any(|other| !other.is_constant() && needs_check(value, other, settings))
+    let is_nested = value.data_type.is_nested();
+    others.iter().any(|other| (is_nested || !other.is_constant()) && needs_check(value, other, settings))
+}
+
+/// Returns `value`, and fails if it has a time in a repeated hour. It is for what a subquery or a map is searched
+/// for or in, whose other side a check cannot see.
+pub fn unambiguous(value: Value, settings: &Settings) -> Value {
+    if !is_ambiguous(&value, settings) {
+        return value;
+    }
+    if !value.data_type.is_nested() {
+        return Value::call("spark_compared_time", [&value, &value], Type::Timestamp);
+    }
+    let time = time_in(&value);
+    after_checks(&[check(&time, &time.sql)], value)
 }
 
 /// Returns one comparison of such an expansion. `symbol` is the text of `op`.
@@ -72,18 +101,32 @@ pub fn single(op: BinaryOp, symbol: &str, values: [Value; 2], settings: &Setting
     compare(op, values, &operator, settings)
 }
 
-fn needs_check(left: &Value, right: &Value, settings: &Settings) -> bool {
-    let is_read = |value: &Value| value.data_type == Type::Timestamp && !value.is_constant();
+pub(super) fn needs_check(left: &Value, right: &Value, settings: &Settings) -> bool {
+    let is_read = |value: &Value| has_timestamps(&value.data_type) && !value.is_constant();
     let has_time =
-        |value: &Value| value.data_type == Type::Timestamp && !value.is_midnight || value.data_type.is_text();
+        |value: &Value| has_timestamps(&value.data_type) && !value.is_midnight || value.data_type.is_text();
     settings.has_ambiguous_times && (is_read(left) || is_read(right)) && has_time(left) && has_time(right)
 }
 
 /// Returns whether a key or an argument needs a check. A random one cannot be computed again for it.
 pub fn is_ambiguous(value: &Value, settings: &Settings) -> bool {
     settings.has_ambiguous_times
-        && value.data_type == Type::Timestamp
+        && has_timestamps(&value.data_type)
         && !(value.is_constant() || value.is_midnight || value.is_random())
+}
+
+fn has_timestamps(data_type: &Type) -> bool {
+    *data_type == Type::Timestamp || data_type.children().into_iter().any(has_timestamps)
+}
+
+/// Returns the timestamp that a check looks at. In an array or a struct, it is the first in a repeated hour, because
+/// two such values compare wrongly only if they are equal up to there.
+fn time_in(value: &Value) -> Value {
+    if value.data_type.is_nested() { nested_time(0, std::slice::from_ref(value)) } else { value.clone() }
+}
+
+fn nested_time(number: i64, values: &[Value]) -> Value {
+    Value::call("spark_nested_time", [&Value::integer(number)].into_iter().chain(values), Type::Timestamp)
 }
 
 /// Returns the checks of the keys of a group with `count` rows. Equal local times may be different instants.
@@ -93,7 +136,7 @@ pub fn group_checks<'a>(
     settings: &Settings,
 ) -> Vec<Value> {
     let keys = keys.into_iter().filter(|key| is_ambiguous(key, settings));
-    keys.map(|key| check_if(key, &format!("{count} > 1"))).collect()
+    keys.map(|key| check_if(&time_in(key), &format!("{count} > 1"))).collect()
 }
 
 /// Returns the checks of a window or a sort, which compare each row with the next. Each key of `order` comes with
@@ -110,9 +153,9 @@ pub fn order_checks(partition: &[Value], order: &[(Value, String)], settings: &S
     let mut earlier = partition.to_vec();
     for (key, direction) in order {
         if is_ambiguous(key, settings) {
-            let next =
-                format!("LEAD({0}) OVER ({1}ORDER BY {0}{direction})", key.sql, partition_by(&earlier));
-            checks.push(check(key, &next));
+            let time = time_in(key);
+            let window = format!("{}ORDER BY {}{direction}", partition_by(&earlier), key.sql);
+            checks.push(check(&time, &format!("LEAD({}) OVER ({window})", time.sql)));
         }
         earlier.extend((key.literal.is_none() && !key.is_random()).then(|| key.clone()));
     }
@@ -133,26 +176,37 @@ pub(super) fn call_checks(
     }
     let all_rows =
         Clauses { filter: clauses.filter.clone(), over: clauses.over.clone(), ..Clauses::default() };
-    let aggregate = |function: &str, value: &Value| all_rows.apply(function, &value.sql, Type::Timestamp);
-    let repeated = |time: &Value| Value::call("spark_repeated_time", [time], Type::Timestamp);
+    let aggregate =
+        |function: &str, value: &Value| all_rows.apply(function, &value.sql, value.data_type.clone());
+    let repeated = |time: &Value| Value::call("spark_repeated_time", [&time_in(time)], Type::Timestamp);
     let has_several = |time: &Value| format!("{} > 1", aggregate("COUNT", &repeated(time)).sql);
     let (extreme, opposite) = if name.starts_with("max") { ("MAX", "MIN") } else { ("MIN", "MAX") };
     let mut checks = Vec::new();
     match (name, arguments) {
-        ("min" | "max", [time]) => {
+        ("min" | "max", [time]) if !time.data_type.is_nested() => {
             let result = aggregate(extreme, time);
             let other = aggregate(opposite, &repeated(time));
             checks.push(check_if(&result, &format!("{} <> {}", result.sql, other.sql)));
         }
-        ("min_by" | "max_by", [_, time]) if is_ambiguous(time) => {
-            checks.push(check_if(&aggregate(extreme, time), &has_several(time)));
+        ("min" | "max", [time]) | ("min_by" | "max_by", [_, time]) if is_ambiguous(time) => {
+            checks.push(check_if(&time_in(&aggregate(extreme, time)), &has_several(time)));
         }
-        ("greatest" | "least", _) => {
+        ("element_at" | "try_element_at" | "map_contains_key", [_, key])
+            if has_timestamps(&key.data_type) =>
+        {
+            checks.push(check(&time_in(key), &time_in(key).sql));
+        }
+        ("greatest" | "least", [first, ..]) if !first.data_type.is_nested() => {
             let result = functions::call(name, arguments.to_vec(), settings)?;
             result.check_repeats(3 * arguments.len())?;
             for time in arguments.iter().filter(|time| time.data_type == result.data_type) {
                 checks.push(check(&result, &format!("NULLIF({}, {})", time.sql, result.sql)));
             }
+        }
+        _ if COMPARE_ELEMENTS.split(' ').any(|known| known == name) => {
+            arguments.iter().try_for_each(|argument| argument.check_repeats(4))?;
+            let second = nested_time(1, arguments);
+            checks.push(check(&second, &second.sql));
         }
         _ if clauses.is_distinct || matches!(name, "collect_set" | "approx_count_distinct") => {
             for (index, time) in arguments.iter().enumerate().filter(|(_, time)| is_ambiguous(time)) {

@@ -12,6 +12,7 @@ use crate::{
     coercion,
     dialect::Dialect,
     error::{Error, Result},
+    expression::repeated_hour,
     types::{Type, quote_name},
     value::list,
 };
@@ -77,7 +78,16 @@ fn chain(first: &QueryBody, rest: &[SetOperation], environment: Environment) -> 
                 .collect::<Result<_>>()
                 .map_err(at)?;
         }
-        operands.push(cast(right, &types, translator).map_err(at)?);
+        let mut right = cast(right, &types, translator).map_err(at)?;
+        if operation.op != SetOp::Union && right.has_ambiguous_times(translator) {
+            right = unambiguous(right, translator)?;
+            // `DISTINCT` has the check for the rows that remain.
+            if operator == "EXCEPT" && operands.len() == 1 {
+                let left = operands.remove(0).nested(translator).unordered();
+                operands.push(Rows { distinct: true, ..left });
+            }
+        }
+        operands.push(right);
         current = operator;
     }
     Ok(combined(operands, current, translator))
@@ -121,6 +131,16 @@ fn cast(rows: Rows, types: &[Type], translator: &Translator) -> Result<Rows> {
         Ok(Output { value, ..output.clone() })
     };
     rows.project(translator, |outputs| outputs.iter().zip(types).map(cast).collect()).map(Rows::unordered)
+}
+
+/// Makes the rows that `INTERSECT` or `EXCEPT` looks for fail in the repeated hour.
+fn unambiguous(rows: Rows, translator: &Translator) -> Result<Rows> {
+    let checked = |output: &Output| Output {
+        value: repeated_hour::unambiguous(output.value.clone(), translator.settings),
+        ..output.clone()
+    };
+    let rows = rows.nested(translator).unordered();
+    rows.project(translator, |outputs| Ok(outputs.iter().map(checked).collect()))
 }
 
 fn combined(operands: Vec<Rows>, operator: &str, translator: &Translator) -> Rows {
