@@ -40,6 +40,8 @@ pub const COLUMN_OPTIONS: &[OptionSpec] = &[
 
 /// The default string length, the same as in Flink.
 const DEFAULT_LENGTH: u64 = 100;
+/// The longest string that Arrow holds.
+const LENGTH_MAX: u64 = i32::MAX as u64;
 /// The default length of arrays and maps, the same as in Flink.
 const DEFAULT_ELEMENTS: u64 = 3;
 /// The largest count of an element in a multiset, the same as in Flink.
@@ -387,7 +389,14 @@ impl ColumnOptions<'_> {
             | DataType::Binary
             | DataType::BinaryView => {
                 let var_len = self.text("var-len").and_then(bool::parse).unwrap_or(false);
-                Ok(Values::Strings { length: self.number("length", DEFAULT_LENGTH)?, var_len })
+                let length = self.number("length", DEFAULT_LENGTH)?;
+                if length > LENGTH_MAX {
+                    let name = self.name;
+                    let message =
+                        format!("`fields.{name}.length` is {length}, but can be at most {LENGTH_MAX}");
+                    return Err(Error::InvalidOption(message));
+                }
+                Ok(Values::Strings { length, var_len })
             }
             DataType::Timestamp(..) => {
                 let past = self.text("max-past").and_then(std::time::Duration::parse);
