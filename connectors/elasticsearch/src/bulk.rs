@@ -113,11 +113,14 @@ impl FlushTarget for BulkTarget {
                     return Err(self.error(FailureKind::Deterministic, reason));
                 }
                 Err(RequestError::Temporary { reason, is_in_doubt }) => {
-                    if is_in_doubt && !self.has_key {
-                        self.policy.possible(
+                    if is_in_doubt {
+                        self.policy.possible(if self.has_key {
+                            "a request got no answer, so a stalled node may still run it after a later change of its \
+                             keys; if the cluster is only slow, raise `socket.timeout`"
+                        } else {
                             "a request got no answer, so its rows may be written twice; declare a primary key to \
-                             avoid that",
-                        );
+                             avoid that"
+                        });
                     }
                     Some(Retry { actions: request.all_actions(), reason })
                 }
