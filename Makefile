@@ -187,7 +187,7 @@ test-changed: ### Runs the heavier suites whose inputs have changed since they p
 
 .PHONY: test-engine
 test-engine: ### Runs the drivers' unit tests and the SQL files in all configurations, if the engine has changed.
-	@$(RUN) --if-changed drivers sql-matrix
+	@$(RUN) --if-changed $$((60 * $(or $(MINUTES),600))) drivers sql-matrix
 
 .PHONY: test-budget
 test-budget: ### Prints the binary's size and the numbers of crates, and checks their budget (PROFILE=release).

@@ -5,7 +5,8 @@
 # usage: run.sh SUITE|TIER...               runs these; `all` is every tier
 #        run.sh --changed SECONDS LONGEST   runs the suites that have not passed with the present inputs, as
 #                                           far as they fit in SECONDS; one overdue suite may use LONGEST
-#        run.sh --if-changed SUITE...       runs those that have not passed with the present inputs
+#        run.sh --if-changed SECONDS SUITE...   runs those that have not passed with the present inputs, and
+#                                           stops them after SECONDS
 #        run.sh --provide SUITE|TIER...     only fetches what these need
 #        run.sh --list                      prints the suites, and whether they have passed
 #        run.sh --command 'NEED...' COMMAND...    runs one command of commands.sh
@@ -196,9 +197,15 @@ case ${1:?usage: run.sh SUITE...} in
     exit
     ;;
   --if-changed)
-    select_suites "${@:2}"
+    select_suites "${@:3}"
     for name in "${selected[@]}"; do
-      if has_passed "$name"; then report "$name" - 'unchanged since it passed'; else run "$name"; fi
+      if has_passed "$name"; then
+        report "$name" - 'unchanged since it passed'
+      elif [ "$2" -gt $SECONDS ]; then
+        run "$name" $(($2 - SECONDS))
+      else
+        leave_out "$name" - 'no time was left'
+      fi
     done
     ;;
   --list) list; exit ;;

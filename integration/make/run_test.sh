@@ -77,7 +77,10 @@ echo new >c
 touch hang
 echo 0 >"$THALWEG_CACHE/suites/long/seconds"
 expect 0 'first unchanged, second unchanged, long left' --changed 5 5
+expect 0 'first unchanged, long left' --if-changed 3 first long
+expect 0 'long left' --if-changed 0 long
 rm hang
+echo 0 >"$THALWEG_CACHE/suites/long/seconds"
 expect 0 'first unchanged, second unchanged, long passed' --changed 60 60
 
 echo "Suites are selected, recorded and stopped as the table says."
