@@ -45,6 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub struct Embedded {
     job_manager: JobManager,
     worker: Worker,
+    planner: Arc<ScriptPlanner>,
     connectors: Arc<ConnectorRegistry>,
     catalogs: Arc<Folders>,
     threads: u32,
@@ -76,7 +77,7 @@ impl Embedded {
             let page = PageFiles(thalweg_web::FILES);
             let manager_config =
                 JobManagerConfig { options: options.clone(), page, ..JobManagerConfig::default() };
-            let job_manager = JobManager::start(manager_config, planner, committer, storage)
+            let job_manager = JobManager::start(manager_config, planner.clone(), committer, storage)
                 .await
                 .context("cannot start the JobManager")?;
             let (to_worker, to_leader) = RpcSession::pair();
@@ -87,6 +88,7 @@ impl Embedded {
                 page: WebPage::serve(&job_manager, options).await?,
                 job_manager,
                 worker,
+                planner,
                 connectors,
                 catalogs,
                 threads,
@@ -167,6 +169,9 @@ impl Backend for Embedded {
         let Outcome::Job(graph) = session.execute(statement, job_id::random()).await? else {
             return Ok(None);
         };
+        if graph.follows_schema() {
+            self.planner.remember(graph.job, session, statement);
+        }
         let claim = self.checkpoints.claim(&graph);
         let dispatcher = self.job_manager.dispatcher();
         let job = dispatcher.submit(*graph).await?;

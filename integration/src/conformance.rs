@@ -4,6 +4,7 @@
 //! Expected rows come from the same query over literals, where nothing is pushed down, and from the system's
 //! own client.
 
+mod change_logs;
 mod polling;
 mod sinks;
 mod sources;
@@ -15,7 +16,7 @@ use tempfile::TempDir;
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
 
-pub use self::{polling::*, sinks::*, sources::*, stored::*};
+pub use self::{change_logs::*, polling::*, sinks::*, sources::*, stored::*};
 use crate::{
     deployment::{Deployment, Exchange},
     expect::{assert_contains, failure, text, unwrapped},
@@ -97,7 +98,7 @@ pub trait Subject: Sync {
 
 /// Declares the suite's tests for the [`Subject`] that the expression returns. The expression may await.
 /// To declare only some, list groups after `;` or tests after `=>`. A [`PolledSubject`] adds the group
-/// `polls`, and a [`CompactedSubject`] `compactions`.
+/// `polls`, a [`CompactedSubject`] `compactions`, and a [`LoggedSubject`] `change_logs`.
 #[macro_export]
 macro_rules! conformance_tests {
     ($subject:expr) => {
@@ -134,6 +135,9 @@ macro_rules! conformance_tests {
     };
     ($subject:expr; polls) => {
         $crate::conformance_tests!($subject => subtasks_that_poll_make_no_row_late);
+    };
+    ($subject:expr; change_logs) => {
+        $crate::conformance_tests!($subject => a_change_log_adds_up_to_its_table);
     };
     ($subject:expr; compactions) => {
         $crate::conformance_tests!($subject => a_compaction_neither_loses_nor_repeats_rows);

@@ -137,6 +137,7 @@ fn graph(parallelism: u32, kind: ExchangeKind) -> JobGraph {
         options: Options::default(),
         statement: String::new(),
         result_columns: None,
+        slot_tables: Vec::new(),
     }
 }
 

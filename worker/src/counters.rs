@@ -12,7 +12,11 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use thalweg_graph::task::{IterationMetrics, LookupCacheMetrics, SplitProgress, Written};
+use thalweg_graph::{
+    change_log::ChangeLogMetrics,
+    task::{IterationMetrics, LookupCacheMetrics, SplitProgress, Written},
+};
+use tokio::sync::watch;
 
 use crate::watermark::Watermark;
 
@@ -127,6 +131,8 @@ pub struct TaskCounters {
     pub records_skipped: Counter,
     /// Rows that wait for a streaming source, if its reader can tell.
     pub backlog_rows: Mutex<Option<u64>>,
+    /// Set if the task reads a database's log.
+    pub change_log: OnceLock<watch::Receiver<ChangeLogMetrics>>,
     /// Bytes of state spilled to the local disk.
     pub bytes_spilled: Counter,
     /// The id of the newest checkpoint whose barrier has reached the task.

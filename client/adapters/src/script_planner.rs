@@ -1,6 +1,9 @@
 //! Implements the scheduler's `Planner` with the `plan` crate, which the scheduler does not depend on.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use arrow::ipc::reader::StreamReader;
 use async_trait::async_trait;
@@ -32,12 +35,20 @@ use crate::{
 pub struct ScriptPlanner {
     connectors: Arc<ConnectorRegistry>,
     tables: ParsedTables,
+    /// The statements of the embedded jobs that follow a schema.
+    embedded: Mutex<BTreeMap<JobId, (Session, Statement)>>,
 }
 
 impl ScriptPlanner {
     /// Creates a planner that accesses tables through `connectors`.
     pub fn new(connectors: Arc<ConnectorRegistry>) -> Self {
-        Self { connectors, tables: ParsedTables::default() }
+        Self { connectors, tables: ParsedTables::default(), embedded: Mutex::default() }
+    }
+
+    /// Keeps what [`Planner::replan`] needs for an embedded job.
+    pub fn remember(&self, job: JobId, session: &Session, statement: &Statement) {
+        let mut embedded = self.embedded.lock().unwrap_or_else(PoisonError::into_inner);
+        embedded.insert(job, (session.clone(), statement.clone()));
     }
 }
 
@@ -67,6 +78,17 @@ impl Planner for ScriptPlanner {
         account_for_lasting_ddl(&parsed, &self.connectors.default_catalogs(), current, &mut statements)?;
         let tables = self.tables.clone();
         Ok(Box::new(SessionScript { connectors, session, parsed, statements, tables, catalogs: None }))
+    }
+
+    async fn replan(&self, job: JobId, options: Options) -> Result<JobGraph, SqlError> {
+        let known = self.embedded.lock().unwrap_or_else(PoisonError::into_inner).get(&job).cloned();
+        if let Some((mut session, statement)) = known {
+            session.replace_options(session.options().overridden_by(&options));
+            if let Outcome::Job(graph) = session.execute(&statement, job).await? {
+                return Ok(*graph);
+            }
+        }
+        Err(SqlError::new(SqlErrorCode::Internal, format!("the statement of job `{job}` is not known")))
     }
 
     fn admit(&self, change: Change) -> Result<Change, SqlError> {

@@ -241,6 +241,14 @@ impl Connectors for ConnectorRegistry {
         self.source(table).ok()?.change_log(table)
     }
 
+    async fn synced_tables(&self, table: &TableDescriptor) -> Result<Vec<TableDescriptor>, SqlError> {
+        Ok(self.source(table)?.synced_tables(&self.env, table).await?)
+    }
+
+    async fn check_change_log(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        Ok(self.source(table)?.check_change_log(&self.env, table).await?)
+    }
+
     fn refuses_overflow(&self, table: &TableDescriptor) -> bool {
         self.sink(table).is_ok_and(|sink| sink.refuses_overflow())
     }

@@ -14,8 +14,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use datafusion::{execution::TaskContext, physical_plan::metrics::Count};
 use serde::{Deserialize, Serialize};
-use thalweg_graph::{JobId, source::Split};
+use thalweg_graph::{JobId, change_log::ChangeLogMetrics, source::Split};
 use thalweg_plan::exec::ConnectorScan;
+use tokio::sync::watch;
 
 use crate::error::Result;
 pub use crate::fetch_interval::FetchInterval;
@@ -65,6 +66,8 @@ pub struct OpenChangeLog<'a> {
     pub batch_rows: usize,
     /// The checkpointed positions. `None` if the job is not restored.
     pub restored: Option<&'a [SplitPosition]>,
+    /// Takes what the task's metrics show of the reader.
+    pub metrics: watch::Sender<ChangeLogMetrics>,
 }
 
 /// One of the tables that a job reads from a log.

@@ -23,6 +23,7 @@ mod scan;
 mod operation;
 mod commit;
 mod definition;
+mod evolution;
 mod sink;
 mod procedures;
 mod sql_catalog;

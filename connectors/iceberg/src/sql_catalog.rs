@@ -7,15 +7,16 @@ use thalweg_connector_core::{Environment, error::Result, options::TableOptions};
 use thalweg_graph::{
     SqlError,
     sql_error::SqlErrorCode,
-    table::{TableDescriptor, TablePath},
+    table::{Column, TableDescriptor, TablePath},
 };
 use thalweg_plan::external_catalog::{
-    ExternalCatalog, ExternalEntry, ExternalTable, Procedure, ProcedureJob, WritableCatalog,
+    ExternalCatalog, ExternalEntry, ExternalTable, Procedure, ProcedureJob, SyncTarget, WritableCatalog,
 };
 
 use crate::{
     catalog::{self, Catalog},
     definition::{describe, new_table},
+    evolution,
     options::{
         CONNECTOR, CatalogType, DATABASE, TABLE, TableName, add_catalog_properties, check_catalog,
         check_database_name,
@@ -104,6 +105,10 @@ impl ExternalCatalog for SqlCatalog {
         Some(self)
     }
 
+    fn as_sync_target(&self) -> Option<&dyn SyncTarget> {
+        Some(self)
+    }
+
     fn procedures(&self) -> &'static [Procedure] {
         PROCEDURES
     }
@@ -154,6 +159,21 @@ impl WritableCatalog for SqlCatalog {
             self.catalog.drop_table(&TableName::new(&path.database, &path.table)?).await?,
             format!("table `{path}`"),
         )
+    }
+}
+
+#[async_trait]
+impl SyncTarget for SqlCatalog {
+    async fn create_synced_table(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        let database = &table.path.database;
+        if !self.has_database(database).await? {
+            self.create_database(database, None, &BTreeMap::new()).await?;
+        }
+        self.create_table(&ExternalTable::new(table.clone())).await
+    }
+
+    async fn extend_table(&self, table: &TableDescriptor, columns: &[Column]) -> Result<(), SqlError> {
+        Ok(evolution::extend(Table::load_for_commit(&self.env, table).await?, columns).await?)
     }
 }
 

@@ -10,10 +10,10 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::{
     SqlError,
-    table::{TableDescriptor, TablePath},
+    table::{Column, TableDescriptor, TablePath},
 };
 use thalweg_plan::{
-    external_catalog::{ExternalCatalog, ExternalEntry, ExternalTable},
+    external_catalog::{ExternalCatalog, ExternalEntry, ExternalTable, SyncTarget},
     sql_type,
 };
 use url::form_urlencoded;
@@ -21,10 +21,11 @@ use url::form_urlencoded;
 use crate::{
     dialects,
     driver::ErrorKind,
-    options::{CONNECTION_OPTIONS, CONNECTOR},
+    options::{CONNECTION_OPTIONS, CONNECTOR, SYNCED_SCHEMA},
     relation::Relation,
     schema::TableName,
     session::Database,
+    sink::create::StoredTypes,
 };
 
 const OPTIONS: &[OptionSpec] = &[
@@ -92,6 +93,24 @@ impl JdbcCatalog {
         Database::of(&self.url(name), &self.shared)
     }
 
+    async fn stored_types(&self, path: &TablePath) -> Result<StoredTypes> {
+        let database = self.database(&path.database)?;
+        let types = StoredTypes::of(database.dialect, database.connect().await?.as_ref()).await;
+        types.map_err(|error| database.failed("create table", &path.table, error))
+    }
+
+    async fn change_table(&self, path: &TablePath, action: &'static str, statement: &str) -> Result<()> {
+        let database = self.database(&path.database)?;
+        let connection = database.connect().await?;
+        // The transaction applies the URL's `readOnly`.
+        let changing = async {
+            connection.begin().await?;
+            connection.execute(statement).await?;
+            connection.commit().await
+        };
+        changing.await.map_err(|error| database.failed(action, &path.table, error))
+    }
+
     async fn describe(&self, path: &TablePath) -> Result<Relation> {
         let database = self.database(&path.database)?;
         let (dialect, connection) = (database.dialect, database.connect().await?);
@@ -124,6 +143,10 @@ impl JdbcCatalog {
 impl ExternalCatalog for JdbcCatalog {
     fn default_database(&self) -> Option<String> {
         Some(self.default_database.clone())
+    }
+
+    fn as_sync_target(&self) -> Option<&dyn SyncTarget> {
+        Some(self)
     }
 
     async fn databases(&self) -> Result<Vec<String>, SqlError> {
@@ -168,5 +191,56 @@ impl ExternalCatalog for JdbcCatalog {
             options,
         };
         Ok(Some(ExternalEntry::Table(ExternalTable::new(descriptor))))
+    }
+}
+
+#[async_trait]
+impl SyncTarget for JdbcCatalog {
+    fn is_source(&self, path: &TablePath, source: &TableDescriptor) -> bool {
+        let option = |name: &str| source.options.get(name).map_or("", String::as_str);
+        let (database, default_port) = match source.connector() {
+            "postgres-cdc" if option(SYNCED_SCHEMA) != "public" => return false,
+            "postgres-cdc" => (option("database-name"), ":5432"),
+            _ => (option(SYNCED_SCHEMA), ":3306"),
+        };
+        let normalized = |address: &str| {
+            address
+                .trim_end_matches(':')
+                .trim_end_matches(default_port)
+                .to_lowercase()
+                .replace("localhost", "127.0.0.1")
+        };
+        let address = self.server.split_once("//").map_or("", |(_, address)| address);
+        database == path.database
+            && normalized(address) == normalized(&format!("{}:{}", option("hostname"), option("port")))
+    }
+
+    async fn create_synced_table(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        let dialect = self.database(&table.path.database)?.dialect;
+        let columns =
+            self.stored_types(&table.path).await?.definitions(table, &|name: &String| dialect.quote(name))?;
+        let statement = format!("CREATE TABLE {} ({columns})", dialect.quote(&table.path.table));
+        Ok(self.change_table(&table.path, "create table", &statement).await?)
+    }
+
+    async fn extend_table(&self, table: &TableDescriptor, columns: &[Column]) -> Result<(), SqlError> {
+        let relation = self.describe(&table.path).await?;
+        let dialect = relation.dialect;
+        let types = self.stored_types(&table.path).await?;
+        for column in columns {
+            let name = dialect.quote(&column.name);
+            let stored = types.column(column, table.primary_key.contains(&column.name))?;
+            let clause = match table.columns.iter().any(|known| known.name == column.name) {
+                true => dialect.alter_type(&name, &stored),
+                false => format!("ADD {name} {stored} NULL"),
+            };
+            self.change_table(
+                &table.path,
+                "alter table",
+                &format!("ALTER TABLE {} {clause}", relation.table.sql),
+            )
+            .await?;
+        }
+        Ok(())
     }
 }

@@ -88,6 +88,16 @@ pub trait Dialect: Send + Sync {
     /// Returns the type that `CREATE TABLE` gives a declared column, if there is one.
     fn column_type(&self, declared: &SqlType, is_key: bool) -> Option<String>;
 
+    /// Returns the query for a collation that tells all strings apart, if that of `column_type` does not.
+    fn find_key_collation(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the clause of `ALTER TABLE` that gives a quoted column another type.
+    fn alter_type(&self, column: &str, stored: &str) -> String {
+        format!("MODIFY {column} {stored}")
+    }
+
     // Filters
 
     /// Returns a condition that holds for every row that passes the test in the engine, on the value as it is

@@ -19,6 +19,9 @@ use crate::{
 
 /// The value of the option `connector`, and of a catalog's `type`.
 pub const CONNECTOR: &str = "jdbc";
+/// The internal options with the one table that a CDC table of `sync_database` reads.
+pub const SYNCED_SCHEMA: &str = "$synced-schema";
+pub const SYNCED_TABLE: &str = "$synced-table";
 
 const DRIVERS: &[&str] = &[
     "org.postgresql.Driver",

@@ -11,6 +11,13 @@ pub struct TableName {
     pub name: String,
 }
 
+impl TableName {
+    /// Reads a row of a schema and a name.
+    pub fn of_row(mut row: Vec<Option<String>>) -> Option<Self> {
+        Some(Self { name: row.pop()??, schema: row.pop()? })
+    }
+}
+
 /// A table or view in the database.
 #[derive(Debug, Clone, Default)]
 pub struct Table {

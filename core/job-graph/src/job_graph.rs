@@ -9,7 +9,7 @@ use crate::{
     checkpoint::StateMeaning,
     exchange::{ExchangeKind, Partitioning},
     source::SourceSplits,
-    table::{Column, SinkDescriptor, TablePath},
+    table::{Column, SinkDescriptor, TableDescriptor, TablePath},
 };
 
 /// The option that holds the meanings as JSON. The quorum's log stores job graphs, so a new field would change
@@ -34,6 +34,9 @@ pub struct JobGraph {
     pub statement: String,
     /// The result schema, if the job returns rows to the client.
     pub result_columns: Option<Vec<Column>>,
+    /// One table for each replication slot that the job reads. They have passwords, so they are no option.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub slot_tables: Vec<TableDescriptor>,
 }
 
 /// Whether a job runs as a batch job or a streaming job.
@@ -267,6 +270,7 @@ impl JobGraph {
             options: self.options.clone(),
             statement: self.statement.clone(),
             result_columns: self.result_columns.clone(),
+            slot_tables: self.slot_tables.clone(),
         }
     }
 

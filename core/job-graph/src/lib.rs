@@ -22,6 +22,7 @@ pub mod replay;
 pub mod source;
 pub mod exchange;
 pub mod job_graph;
+pub mod change_log;
 pub mod fetch_interval;
 pub mod adaptivity;
 pub mod explain;
@@ -47,7 +48,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-606d203f");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-07dcde2d");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -79,6 +80,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-2c842aa1",
     "0.1.0+encoding-38562c81",
     "0.1.0+encoding-91afee73",
+    "0.1.0+encoding-606d203f",
 ];
 
 /// The id of the releases before checkpoint format 4.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Attempt, EdgeId, Fragment, JobEpoch, JobId, Options, VertexOutput,
+    change_log::ChangeLogMetrics,
     exchange::{InputGate, ResultPartitionDescriptor},
     source::Split,
 };
@@ -93,6 +94,9 @@ pub struct TaskMetrics {
     /// Rows that wait for a streaming source to read them, if its connector can tell. This also shrinks.
     #[serde(default)]
     pub backlog_rows: Option<u64>,
+    /// Set for the source that reads a database's log.
+    #[serde(default)]
+    pub change_log: Option<ChangeLogMetrics>,
 }
 
 /// How far an iteration is.
@@ -197,6 +201,7 @@ impl TaskMetrics {
         }
         self.backlog_rows =
             self.backlog_rows.into_iter().chain(other.backlog_rows).reduce(u64::saturating_add);
+        self.change_log = self.change_log.or(other.change_log);
         self.iteration = self.iteration.into_iter().chain(other.iteration).max_by_key(|it| it.round);
     }
 }

@@ -96,6 +96,7 @@ impl Work {
             options: options.clone(),
             statement: statement.to_owned(),
             result_columns: None,
+            slot_tables: Vec::new(),
         };
         if mode == RuntimeMode::Batch {
             let producer = Adaptivity { may_speculate: true, may_repeat: true, ..Adaptivity::default() };

@@ -6,9 +6,14 @@ mod tables;
 mod errors;
 mod drill;
 mod failover;
+mod sync_database;
+mod operations;
+mod conformance;
 
 use std::{collections::BTreeMap, process::Stdio, sync::OnceLock};
 
+use thalweg::{Client, Execution};
+use thalweg_graph::JobId;
 use thalweg_integration::{
     binary::binary,
     expect::assert_contains,
@@ -17,6 +22,7 @@ use thalweg_integration::{
     postgres::Postgres,
     wait::TIMEOUT,
 };
+use thalweg_sql::Session;
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
     process::{Child, ChildStdout, Command},
@@ -78,16 +84,20 @@ impl Server {
         }
     }
 
-    /// Returns the DDL of the table `name` with the changes of `stored`. Empty `columns` are inferred.
-    fn captured(&self, name: &str, columns: &str, stored: &str, more: &str) -> String {
+    /// Returns the options that read the changes of `stored`.
+    fn options(&self, stored: &str) -> String {
         let url = self.database.base_url();
         let (host, port) = url.rsplit_once('/').unwrap().1.split_once(':').unwrap();
         let connector = if self.kind == Kind::Postgres { "postgres-cdc" } else { "mysql-cdc" };
         format!(
-            "CREATE TABLE {name} {} WITH ('connector' = '{connector}', 'hostname' = '{host}', 'port' = '{port}',
-               'database-name' = 'shop', 'table-name' = '{stored}', {LOGIN} {more});",
-            parenthesised(columns)
+            "'connector' = '{connector}', 'hostname' = '{host}', 'port' = '{port}', 'database-name' = 'shop',
+             'table-name' = '{stored}', {LOGIN}"
         )
+    }
+
+    /// Returns the DDL of the table `name` with the changes of `stored`. Empty `columns` are inferred.
+    fn captured(&self, name: &str, columns: &str, stored: &str, more: &str) -> String {
+        format!("CREATE TABLE {name} {} WITH ({} {more});", parenthesised(columns), self.options(stored))
     }
 
     fn scanned(&self, name: &str, columns: &str, stored: &str, more: &str) -> String {
@@ -112,6 +122,13 @@ impl Server {
         let output = command(&script).output().await.unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         changelog.becomes(&Vec::from_iter(String::from_utf8(output.stdout).unwrap().lines())).await;
+    }
+}
+
+async fn submit(client: &mut Client, statement: &str) -> JobId {
+    match client.execute(&Session::parse(statement).unwrap()[0]).await.unwrap() {
+        Execution::Job { job, .. } => job,
+        _ => panic!("`{statement}` started no job"),
     }
 }
 

@@ -26,6 +26,11 @@ pub trait Planner: Send + Sync {
     /// Parses a script. `slots` is the cluster's total slot count, which jobs are planned to fit if possible.
     fn open(&self, script: &str, options: &Options, slots: u32) -> Result<Box<dyn Script>, SqlError>;
 
+    /// Plans the statement of an embedded job again, which has no stored script. `options` are added to its own.
+    async fn replan(&self, job: JobId, _options: Options) -> Result<JobGraph, SqlError> {
+        Err(SqlError::new(SqlErrorCode::Unsupported, format!("the statement of job `{job}` is not known")))
+    }
+
     /// Checks a client's change to a lasting catalog, and encrypts the secrets in it.
     fn admit(&self, change: Change) -> Result<Change, SqlError> {
         Ok(change)

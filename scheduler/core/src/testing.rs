@@ -57,6 +57,7 @@ pub fn graph(
         options: options.iter().copied().collect::<Options>(),
         statement: "INSERT INTO t SELECT 1".to_owned(),
         result_columns: None,
+        slot_tables: Vec::new(),
     }
 }
 

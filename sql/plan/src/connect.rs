@@ -71,6 +71,9 @@ pub struct ChangeLogId {
     pub connection: String,
 }
 
+/// The option of the sink whose commit drops the replication slot with this name.
+pub const DROPPED_SLOT: &str = "$dropped-slot";
+
 /// Everything that the planner needs from connectors and external systems.
 #[async_trait]
 pub trait Connectors: Debug + Send + Sync {
@@ -89,6 +92,17 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns the log that the table's changes come from, if one source reads it for several tables.
     fn change_log(&self, _table: &TableDescriptor) -> Option<ChangeLogId> {
         None
+    }
+
+    /// Describes each table in the database that a table of a [`change_log`](Self::change_log) matches, with all
+    /// columns. Each has its name there, and fails as a source when the database's schema changes.
+    async fn synced_tables(&self, table: &TableDescriptor) -> Result<Vec<TableDescriptor>, SqlError> {
+        Err(SqlError::new(SqlErrorCode::Unsupported, without_change_log(table)))
+    }
+
+    /// Checks that the server's settings and the user's rights allow reading the table's log. Changes nothing.
+    async fn check_change_log(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        Err(SqlError::new(SqlErrorCode::Unsupported, without_change_log(table)))
     }
 
     /// Returns whether a number that is too large for a DECIMAL column fails the job despite `on-data-loss`.
@@ -274,4 +288,9 @@ pub fn without_partitions(table: &TableDescriptor) -> String {
         table.path,
         table.connector()
     )
+}
+
+/// Returns the message for a table that is not read from a database's log.
+pub fn without_change_log(table: &TableDescriptor) -> String {
+    format!("`{}` has connector `{}`, and not `mysql-cdc` or `postgres-cdc`", table.path, table.connector())
 }

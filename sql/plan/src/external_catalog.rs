@@ -69,6 +69,11 @@ pub trait ExternalCatalog: Debug + Send + Sync {
         None
     }
 
+    /// Returns the DDL that `sync_database` needs, if the catalog has it.
+    fn as_sync_target(&self) -> Option<&dyn SyncTarget> {
+        None
+    }
+
     /// Returns what `CALL catalog.system.name(..)` can run.
     fn procedures(&self) -> &'static [Procedure] {
         &[]
@@ -125,6 +130,21 @@ pub trait WritableCatalog: Send + Sync {
     async fn alter_table(&self, path: &TablePath, _change: TableChange) -> Result<(), SqlError> {
         Err(cannot_alter(&path.to_string()))
     }
+}
+
+/// A catalog whose tables follow those of a database.
+#[async_trait]
+pub trait SyncTarget: Send + Sync {
+    /// Returns whether `path` is the very table that `source` reads.
+    fn is_source(&self, _path: &TablePath, _source: &TableDescriptor) -> bool {
+        false
+    }
+
+    /// Creates a table with the columns and the key of `table`, whose options are empty.
+    async fn create_synced_table(&self, table: &TableDescriptor) -> Result<(), SqlError>;
+
+    /// Adds those of `columns` that `table` lacks, and widens the others to their types.
+    async fn extend_table(&self, table: &TableDescriptor, columns: &[Column]) -> Result<(), SqlError>;
 }
 
 fn cannot_alter(name: &str) -> SqlError {

@@ -14,6 +14,11 @@ pub const CONNECTOR: &str = "$step";
 /// The option that has the name of the procedure.
 pub const PROCEDURE: &str = "$procedure";
 
+/// The procedure that keeps a database's tables up to date. It is no [`Step`], but a streaming job.
+pub const SYNC_DATABASE: &str = "sync_database";
+/// The procedure that drops a replication slot. It is no [`Step`], but a commit of the source's connector.
+pub const DROP_SLOT: &str = "drop_replication_slot";
+
 const RETRIES_MAX: u32 = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -39,6 +44,8 @@ pub const PROCEDURES: &[(&str, Parameters)] = &[
     ("touch_file", &[("path", Text)]),
     ("move_path", &[("source", Text), ("target", Text)]),
     ("fail", &[("message", Text)]),
+    (SYNC_DATABASE, &[("source", Text), ("target", Text), ("options", Map)]),
+    (DROP_SLOT, &[("source", Text), ("slot", Text)]),
 ];
 
 /// A call of one of the [`PROCEDURES`].

@@ -51,7 +51,7 @@ use thalweg_graph::{
     fetch_interval::{record_shuffles, record_sink_delay},
     options::{self, InvalidValue, MemorySize, ShuffleMode},
     sql_error::{Position, SqlErrorCode},
-    table::{Column, SinkDescriptor},
+    table::{Column, SinkDescriptor, TableDescriptor},
 };
 
 pub(crate) use self::recovery::fitting_states;
@@ -152,6 +152,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         .collect();
     overwrites::check(&sinks, request.connectors)?;
     let (mut job_options, mut adaptivity) = (request.options.clone(), Vec::new());
+    let mut slot_tables = Vec::new();
     let (vertices, edges, meanings) = match request.mode {
         RuntimeMode::Batch => {
             let (vertices, edges, allowed) = batch(request).await?;
@@ -160,12 +161,23 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         }
         RuntimeMode::Streaming => {
             let streaming::StreamPlan { vertices, edges, meanings, tables } = stream(request).await?;
-            if request.roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)))
-                && let Some(table) = tables.iter().find(|table| {
-                    request.connectors.source_guarantees(table).is_some_and(|it| !it.can_replay)
-                })
-            {
-                retention::keep_newest_checkpoint(&mut job_options, table)?;
+            let cannot_replay = |table: &&TableDescriptor| {
+                request.connectors.source_guarantees(table).is_some_and(|it| !it.can_replay)
+            };
+            let mut logs = Vec::new();
+            let mut must_retain = request.roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)));
+            for table in tables.iter().filter(cannot_replay) {
+                match request.connectors.change_log(table) {
+                    // The database still has the rows, so the checkpoint is not their only copy.
+                    Some(log) if !logs.contains(&log) => {
+                        logs.push(log);
+                        slot_tables.push(table.clone());
+                    }
+                    None if std::mem::take(&mut must_retain) => {
+                        retention::keep_newest_checkpoint(&mut job_options, table)?;
+                    }
+                    _ => {}
+                }
             }
             replay::of(&tables, &sinks, request.connectors).record(&mut job_options);
             record_sink_delay(&mut job_options, sink_delay(&vertices, request.connectors));
@@ -188,6 +200,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         options: result_types::record(job_options, result_columns.as_deref().unwrap_or_default()),
         statement: request.statement.clone(),
         result_columns,
+        slot_tables,
     };
     graph.set_adaptivity(&adaptivity);
     graph.set_tables_read(&DeclaredTypes::of(request.state).tables_read());

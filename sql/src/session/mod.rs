@@ -5,6 +5,7 @@
 
 mod alter;
 mod analyze;
+mod change_log;
 mod check;
 mod columns;
 mod create;

@@ -7,9 +7,9 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
     table::TableDescriptor,
 };
-use thalweg_plan::model::is_online;
+use thalweg_plan::{model::is_online, step::SYNC_DATABASE};
 
-use super::Session;
+use super::{Session, step};
 use crate::{
     bind::Binder,
     deep_stack,
@@ -32,6 +32,7 @@ impl Session {
                 Command::Insert(insert) => vec![&insert.query],
                 Command::StatementSet(inserts) => inserts.iter().map(|insert| &insert.query).collect(),
                 Command::CreateTable(create) => create.query.iter().collect(),
+                Command::Call(call) => return Ok(matches!(step::find(&call.name), Some((SYNC_DATABASE, _)))),
                 Command::Model(ddl) => {
                     return Ok(ddl.training().is_some_and(|(model, _)| is_online(&model.options)));
                 }

@@ -437,7 +437,9 @@ impl InputOpener<'_> {
         // The reader is asked before a table becomes idle, and knows each table's own timeout.
         let timing = self.timing(tables.iter().filter_map(|table| table.idle_timeout).min())?;
         let job = self.descriptor.attempt.job;
-        let request = OpenChangeLog { job, tables, batch_rows: timing.batch_rows(), restored };
+        let metrics = watch::Sender::default();
+        counters.change_log.get_or_init(|| metrics.subscribe());
+        let request = OpenChangeLog { job, tables, batch_rows: timing.batch_rows(), restored, metrics };
         self.start(uid, self.connectors.open_change_log(request)?, timing, barriers, counters)
     }
 

@@ -32,6 +32,7 @@ pub fn sample(counters: &TaskCounters, plan: Option<&Arc<dyn ExecutionPlan>>) ->
         written: counters.written.get().copied(),
         iteration: *counters.iteration.lock(),
         backlog_rows: *counters.backlog_rows.lock(),
+        change_log: counters.change_log.get().map(|metrics| *metrics.borrow()),
     };
     let mut operators_ns = 0;
     if let Some(plan) = plan {

@@ -10,7 +10,10 @@ use datafusion::{
     execution::{SendableRecordBatchStream, runtime_env::RuntimeEnv},
 };
 use thalweg_graph::table::TableDescriptor;
-use thalweg_plan::{changelog_mode::ChangelogMode, connect::ChangeLogId};
+use thalweg_plan::{
+    changelog_mode::ChangelogMode,
+    connect::{ChangeLogId, without_change_log},
+};
 
 use crate::{
     environment::Environment,
@@ -93,7 +96,21 @@ pub trait TableSource: Send + Sync {
         None
     }
 
-    /// Opens that reader, in place of [`open_reader`](Self::open_reader).
+    /// Describes the tables of that log that `sync_database` reads for `table`.
+    async fn synced_tables(
+        &self,
+        _env: &Environment,
+        table: &TableDescriptor,
+    ) -> Result<Vec<TableDescriptor>> {
+        Err(Error::Unsupported(without_change_log(table)))
+    }
+
+    /// Checks the server's settings and the user's rights, and changes nothing.
+    async fn check_change_log(&self, _env: &Environment, table: &TableDescriptor) -> Result<()> {
+        Err(Error::Unsupported(without_change_log(table)))
+    }
+
+    /// Opens the log's reader, in place of [`open_reader`](Self::open_reader).
     fn open_change_log(
         &self,
         _env: &Environment,

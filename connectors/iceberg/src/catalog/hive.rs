@@ -83,6 +83,11 @@ impl HiveCatalog {
         };
         table.parameters.insert("previous_metadata_location".to_owned(), base.to_owned());
         describe(&mut table.parameters, next);
+        // Another engine may have named the types differently, so its columns stay until the schema changes.
+        let written = next.metadata.current_snapshot().and_then(|snapshot| snapshot.schema_id);
+        if next.metadata.schemas.len() > 1 && written != Some(next.metadata.current_schema_id) {
+            table.storage.columns = hive_columns(&next.metadata);
+        }
         if let Some(lock) = lock {
             lock.check().await.map_err(failed)?;
         }
@@ -273,13 +278,8 @@ fn new_table(name: &TableName, version: &TableVersion, owner: String) -> Table {
     let marks = [("table_type", "ICEBERG"), ("EXTERNAL", "TRUE"), ("uuid", metadata.table_uuid.as_str())];
     parameters.extend(marks.map(|(key, value)| (key.to_owned(), value.to_owned())));
     describe(&mut parameters, version);
-    let column = |field: &Field| Column {
-        name: field.name.clone(),
-        type_name: hive_type(field),
-        comment: field.doc.clone().unwrap_or_default(),
-    };
     let mut storage = StorageDescriptor {
-        columns: metadata.current_schema().fields.iter().map(column).collect(),
+        columns: hive_columns(metadata),
         location: metadata.location.clone(),
         // Abstract classes, so that a Hive without Iceberg's library fails and does not read the directory.
         input_format: "org.apache.hadoop.mapred.FileInputFormat".to_owned(),
@@ -299,6 +299,15 @@ fn new_table(name: &TableName, version: &TableVersion, owner: String) -> Table {
     }
     let (database, name, kind) = (name.database.clone(), name.table.clone(), "EXTERNAL_TABLE".to_owned());
     Table { database, name, owner, kind, storage, parameters, ..Table::default() }
+}
+
+fn hive_columns(metadata: &Metadata) -> Vec<Column> {
+    let column = |field: &Field| Column {
+        name: field.name.clone(),
+        type_name: hive_type(field),
+        comment: field.doc.clone().unwrap_or_default(),
+    };
+    metadata.current_schema().fields.iter().map(column).collect()
 }
 
 /// Points a table's parameters at a version, and updates what they repeat of it.

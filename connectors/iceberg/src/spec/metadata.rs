@@ -21,6 +21,8 @@ use super::{
 pub const MAIN: &str = "main";
 /// The only format version that is written.
 pub const WRITTEN_VERSION: u8 = 2;
+/// The member with the highest field id that any schema has had.
+pub const LAST_COLUMN_ID: &str = "last-column-id";
 const READ_VERSION_MAX: u8 = 3;
 
 /// One version of a table's metadata.
@@ -154,7 +156,7 @@ impl Metadata {
     /// Creates the first version of a table's metadata.
     pub fn new(table: &NewTable, location: String, now_ms: i64) -> Self {
         let other = [
-            ("last-column-id", json!(table.last_column_id)),
+            (LAST_COLUMN_ID, json!(table.last_column_id)),
             ("last-partition-id", json!(FIRST_FIELD_ID - 1 + table.spec.fields.len() as i32)),
             ("default-sort-order-id", json!(0)),
             ("sort-orders", json!([{"order-id": 0, "fields": []}])),

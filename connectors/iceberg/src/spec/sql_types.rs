@@ -152,20 +152,25 @@ pub fn new_schema(table: &TableDescriptor) -> Result<(Schema, i32)> {
     let mut last_id = table.columns.len() as i32;
     let mut fields = Vec::new();
     for (id, column) in (1..).zip(&table.columns) {
-        let Column { name, data_type, nullable } = column;
-        let field_type = data_type.parse().ok().and_then(|sql_type| new_type(&sql_type, &mut last_id));
-        let field_type = field_type.ok_or_else(|| {
-            Error::Unsupported(format!(
-                "column `{name}` cannot have type {data_type} in an Iceberg table of format version 2, which has \
-                 no intervals and at most 6 fractional digits in times"
-            ))
-        })?;
+        let Column { name, nullable, .. } = column;
+        let field_type = column_type(column, &mut last_id)?;
         fields.push(Field::new(id, name, !nullable || table.primary_key.contains(name), field_type));
     }
     let mut schema = Schema { schema_id: 0, identifier_field_ids: Vec::new(), fields };
     schema.identifier_field_ids =
         key_fields(&schema, &table.primary_key)?.iter().map(|field| field.id).collect();
     Ok((schema, last_id))
+}
+
+/// Returns the type that stores a column. Its nested fields get the ids after `last_id`.
+pub fn column_type(Column { name, data_type, .. }: &Column, last_id: &mut i32) -> Result<Type> {
+    let field_type = data_type.parse().ok().and_then(|sql_type| new_type(&sql_type, last_id));
+    field_type.ok_or_else(|| {
+        Error::Unsupported(format!(
+            "column `{name}` cannot have type {data_type} in an Iceberg table of format version 2, which has no \
+             intervals and at most 6 fractional digits in times"
+        ))
+    })
 }
 
 /// Returns the fields of a primary key.

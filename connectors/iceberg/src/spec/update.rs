@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::metadata::{MAIN, Metadata, MetadataLogEntry, Snapshot, SnapshotLogEntry, SnapshotRef};
+use super::{
+    metadata::{LAST_COLUMN_ID, MAIN, Metadata, MetadataLogEntry, Snapshot, SnapshotLogEntry, SnapshotRef},
+    schema::Schema,
+};
 
 const PREVIOUS_VERSIONS_MAX: usize = 100;
 
@@ -13,6 +16,14 @@ const PREVIOUS_VERSIONS_MAX: usize = 100;
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "action", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
 pub enum MetadataUpdate {
+    AddSchema {
+        schema: Schema,
+        last_column_id: i32,
+    },
+    /// With -1, the schema that was added last.
+    SetCurrentSchema {
+        schema_id: i32,
+    },
     AddSnapshot {
         snapshot: Snapshot,
     },
@@ -62,6 +73,14 @@ impl Metadata {
 
     fn apply(&mut self, update: MetadataUpdate) {
         match update {
+            MetadataUpdate::AddSchema { schema, last_column_id } => {
+                self.schemas.push(schema);
+                self.other.insert(LAST_COLUMN_ID.to_owned(), last_column_id.into());
+            }
+            MetadataUpdate::SetCurrentSchema { schema_id } => {
+                let added = self.schemas.last().filter(|_| schema_id == -1);
+                self.current_schema_id = added.map_or(schema_id, |schema| schema.schema_id);
+            }
             MetadataUpdate::AddSnapshot { snapshot } => {
                 self.last_sequence_number = snapshot.sequence_number;
                 self.snapshots.push(snapshot);

@@ -20,26 +20,31 @@ use thalweg_connector_core::{
     error::{Error, Result},
     source::FetchInterval,
 };
+use thalweg_graph::change_log::ChangeLogMetrics;
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
 };
 
 use super::{
+    backfill::{AddedColumns, as_updates, with_nulls},
     keys,
     output::{MessageSender, with_metadata},
     snapshot::{ChangedRows, KeyPlace, SnapshotProgress, TableSnapshot},
     state::{ReaderState, TableState},
-    tables::{ACTION, DeclaredTable},
+    synced_tables,
+    tables::{self, ACTION, DeclaredTable},
 };
 use crate::{
     driver::{
         BATCH_BYTES, DriverError, Select,
         change_log::{
-            CapturedTable, Change, ChangeBuffer, ChangeLog, LogEvent, LogSettings, OpenLog, RowKind, Withheld,
+            CapturedTable, ChangeBuffer, ChangeLog, LogEvent, LogSettings, OpenLog, RowChange, RowKind,
+            WithheldChanges,
         },
     },
     position::after_operands,
+    schema::TableName,
 };
 
 /// The longest time for which whole transactions wait while the log has more.
@@ -51,10 +56,10 @@ const CHUNK_CHANGES_MAX: usize = 50_000;
 /// How often the snapshot of a table without a key is tried.
 const KEYLESS_TRIES: usize = 100;
 
-const SNAPSHOT_ROW: Change = Change { kind: RowKind::Insert, time_ms: 0, transaction: 0 };
+const SNAPSHOT_ROW: RowChange = RowChange { kind: RowKind::Insert, time_ms: 0, transaction: 0 };
 
 /// What stays the same while the log is opened again.
-pub struct Capture {
+pub struct LogTask {
     pub declared: Vec<DeclaredTable>,
     pub settings: LogSettings,
     pub confirmed: watch::Receiver<u64>,
@@ -62,23 +67,27 @@ pub struct Capture {
     pub batch_rows: Arc<AtomicUsize>,
     pub fetch_interval: Option<FetchInterval>,
     pub output: MessageSender,
+    pub metrics: watch::Sender<ChangeLogMetrics>,
 }
 
-impl Capture {
+impl LogTask {
     /// Runs until it fails or is dropped.
     pub async fn run(mut self, mut state: Option<ReaderState>) -> Error {
         loop {
-            let running = async { OpenCapture::open(&mut self, state.take()).await?.run().await };
+            let running = async { OpenLogTask::open(&mut self, state.take()).await?.run().await };
             match running.await {
                 Ok(reached) => state = Some(reached),
+                Err(error) if self.declared[0].options.synced.is_some() => {
+                    return synced_tables::with_advice(error);
+                }
                 Err(error) => return error,
             }
         }
     }
 }
 
-struct OpenCapture<'a> {
-    job: &'a mut Capture,
+struct OpenLogTask<'a> {
+    job: &'a mut LogTask,
     log: Box<dyn ChangeLog>,
     tables: Vec<CapturedTable>,
     /// For each of `tables`, the number of its declared table.
@@ -86,24 +95,35 @@ struct OpenCapture<'a> {
     snapshots: Vec<TableSnapshot<RecordBatch>>,
     states: Arc<BTreeMap<String, TableState>>,
     changes: ChangeBuffer,
-    withheld: Option<Withheld>,
+    withheld: Option<WithheldChanges>,
     /// For each table, whether a change was withheld since this was cleared.
     has_changed: Vec<bool>,
     has_new_table: bool,
+    /// The new tables that the user was warned of.
+    unread: Vec<TableName>,
 }
 
-impl<'a> OpenCapture<'a> {
-    async fn open(job: &'a mut Capture, state: Option<ReaderState>) -> Result<Self> {
+impl<'a> OpenLogTask<'a> {
+    async fn open(job: &'a mut LogTask, state: Option<ReaderState>) -> Result<Self> {
         let connection = job.declared[0].options.database.connect().await?;
         let mut tables = Vec::new();
         let mut owners = Vec::new();
-        let mut snapshots = Vec::new();
+        let mut stored = Vec::new();
         for (number, declared) in job.declared.iter().enumerate() {
-            for (table, progress) in declared.captured(connection.as_ref(), state.as_ref()).await? {
+            synced_tables::check(declared, connection.as_ref()).await?;
+            for (table, own) in declared.captured(connection.as_ref(), state.as_ref()).await? {
                 tables.push(table);
                 owners.push(number);
-                snapshots.push(TableSnapshot::new(progress));
+                stored.push(own);
             }
+        }
+        let snapshots = Vec::from_iter(stored.iter().map(|own| TableSnapshot::new(own.progress.clone())));
+        let gone = state.iter().flat_map(|state| state.tables.values()).map(|table| &table.declared);
+        for id in gone.filter(|id| job.declared.iter().all(|table| table.id != **id)) {
+            tracing::warn!(
+                "the job no longer reads table `{}`",
+                id.rsplit_once(' ').map_or(id.as_str(), |it| it.0)
+            );
         }
         let restored = state.as_ref().map(|state| &state.log);
         let request = OpenLog {
@@ -114,23 +134,22 @@ impl<'a> OpenCapture<'a> {
         };
         let log = connection.open_log(request).await.map_err(|error| failed(job, error))?;
         let mut states = BTreeMap::new();
-        for ((table, owner), snapshot) in tables.iter().zip(&owners).zip(&snapshots) {
+        for (table, own) in tables.iter().zip(stored) {
             let key = table.select.order.clone();
-            let progress = snapshot.progress().clone();
-            let stored = state.as_ref().and_then(|state| state.tables.get(&table.id));
-            if matches!(progress, SnapshotProgress::Through(_))
-                && stored.is_some_and(|stored| stored.key != key)
-            {
+            if matches!(own.progress, SnapshotProgress::Through(_)) && own.key != key {
                 return Err(Error::Invalid(format!(
                     "the primary key of {} has changed during its snapshot: give it the former key, or start the \
                      job without state",
                     table.select.table.sql
                 )));
             }
-            states.insert(
-                table.id.clone(),
-                TableState { declared: job.declared[*owner].id.clone(), key, progress },
-            );
+            states.insert(table.id.clone(), TableState { key, ..own });
+        }
+        let mut changes = ChangeBuffer::default();
+        if job.declared[0].options.synced.is_some() {
+            // The log is open, so it has the tables that are created after this look.
+            let connection = job.declared[0].options.database.connect().await?;
+            changes.created = tables::matching(&job.declared[0].options, connection.as_ref()).await?;
         }
         Ok(Self {
             job,
@@ -140,14 +159,16 @@ impl<'a> OpenCapture<'a> {
             owners,
             snapshots,
             states: Arc::new(states),
-            changes: ChangeBuffer::default(),
+            changes,
             withheld: None,
             has_new_table: false,
+            unread: Vec::new(),
         })
     }
 
     /// Returns the state from which to open the log again, once a new table matches a pattern.
     async fn run(mut self) -> Result<ReaderState> {
+        self.check_events().await?;
         self.publish(false).await?;
         if self.tables.iter().any(|table| table.needs_snapshot) {
             // A chunk would otherwise be held while a restored job catches up.
@@ -186,7 +207,7 @@ impl<'a> OpenCapture<'a> {
         self.catch_up().await?;
         if let Some(changed) = self.snapshots[number].end_chunk() {
             let rows = merged(&self.tables[number], rows, changed).map_err(of_arrow)?;
-            self.emit(number, &vec![SNAPSHOT_ROW; rows.num_rows()], rows).await?;
+            self.emit_snapshot(number, rows).await?;
             self.record_progress(number).await?;
         }
         // Large rows have filled the batch, and the server has sent the others in vain.
@@ -210,7 +231,7 @@ impl<'a> OpenCapture<'a> {
             while let Some(rows) =
                 batches.try_next().await.map_err(|error| self.snapshot_failed(number, error))?
             {
-                self.emit(number, &vec![SNAPSHOT_ROW; rows.num_rows()], rows).await?;
+                self.emit_snapshot(number, rows).await?;
             }
             self.snapshots[number] = TableSnapshot::new(SnapshotProgress::Done);
             return self.record_progress(number).await;
@@ -222,6 +243,22 @@ impl<'a> OpenCapture<'a> {
         )))
     }
 
+    async fn emit_snapshot(&mut self, number: usize, rows: RecordBatch) -> Result<()> {
+        self.job.metrics.send_modify(|metrics| metrics.snapshot_rows += rows.num_rows() as u64);
+        let running = &self.added_columns(number).running;
+        if running.is_empty() {
+            return self.emit(number, &vec![SNAPSHOT_ROW; rows.num_rows()], rows).await;
+        }
+        let rows = as_updates(&rows, running).map_err(of_arrow)?;
+        let update =
+            [RowKind::UpdateBefore, RowKind::UpdateAfter].map(|kind| RowChange { kind, ..SNAPSHOT_ROW });
+        self.emit(number, &update.repeat(rows.num_rows() / 2), rows).await
+    }
+
+    fn added_columns(&self, number: usize) -> &AddedColumns {
+        &self.states[&self.tables[number].id].added
+    }
+
     async fn record_progress(&mut self, number: usize) -> Result<()> {
         let progress = self.snapshots[number].progress().clone();
         if progress == SnapshotProgress::Done {
@@ -229,6 +266,8 @@ impl<'a> OpenCapture<'a> {
         }
         if let Some(state) = Arc::make_mut(&mut self.states).get_mut(&self.tables[number].id) {
             state.progress = progress;
+            state.added.advance(&mut state.progress);
+            self.snapshots[number] = TableSnapshot::new(state.progress.clone());
         }
         self.publish(false).await
     }
@@ -236,13 +275,15 @@ impl<'a> OpenCapture<'a> {
     /// Reads the log up to where it ends now.
     async fn catch_up(&mut self) -> Result<()> {
         self.log.mark_end().await.map_err(|error| failed(self.job, error))?;
-        self.follow(|capture| capture.log.has_reached_mark()).await
+        self.follow(|capture| capture.log.has_reached_mark()).await?;
+        self.job.metrics.send_modify(|metrics| metrics.read_through_ms = None);
+        Ok(())
     }
 
     /// Also waits for the changes that the driver has skipped, or that came before the start.
     async fn catch_up_visibly(&mut self) -> Result<()> {
         self.catch_up().await?;
-        self.log.await_visible(Withheld::default()).await.map_err(|error| failed(self.job, error))
+        self.log.await_visible(WithheldChanges::default()).await.map_err(|error| failed(self.job, error))
     }
 
     /// Reads the log until `is_done` holds between two transactions.
@@ -253,7 +294,7 @@ impl<'a> OpenCapture<'a> {
         while !(is_between && is_done(self)) {
             let event = self.log.read(take(&mut may_wait), &mut self.changes).await;
             let event = event.map_err(|error| failed(self.job, error))?;
-            self.check_events()?;
+            self.check_events().await?;
             if event == LogEvent::CaughtUp {
                 may_wait = true;
             } else {
@@ -269,6 +310,9 @@ impl<'a> OpenCapture<'a> {
                 let is_live =
                     self.snapshots.iter().all(|snapshot| *snapshot.progress() == SnapshotProgress::Done);
                 self.publish(may_wait && is_live).await?;
+                if may_wait {
+                    self.job.metrics.send_modify(|metrics| metrics.read_through_ms = None);
+                }
                 if let Some(interval) = self.job.fetch_interval.filter(|_| may_wait && is_live) {
                     sleep_until(interval.next_fetch()).await;
                 }
@@ -280,17 +324,50 @@ impl<'a> OpenCapture<'a> {
         self.publish(false).await
     }
 
-    fn check_events(&mut self) -> Result<()> {
+    async fn check_events(&mut self) -> Result<()> {
+        let mut altered = take(&mut self.changes.altered);
+        altered.retain(|number| self.tables[*number].is_synced);
+        // First, because the planner knows best how to go on without a dropped column.
+        if !altered.is_empty() {
+            let connection = self.job.declared[0].options.database.connect().await?;
+            for number in altered {
+                synced_tables::check(&self.job.declared[self.owners[number]], connection.as_ref()).await?;
+            }
+        }
         for (table, what) in take(&mut self.changes.losses) {
             let table = &self.tables[table];
             table.policy.found(format!("{} {what}", table.select.table.sql))?;
         }
         for name in take(&mut self.changes.created) {
-            let is_known = self.tables.iter().any(|table| table.name == name);
-            self.has_new_table |=
-                !is_known && self.job.declared.iter().any(|table| table.options.matches(&name));
+            let is_new = self.job.declared.iter().any(|table| table.options.matches(&name))
+                && self.tables.iter().all(|table| table.name != name);
+            if is_new && self.tables[0].is_synced && self.exists(&name).await? {
+                return Err(synced_tables::changed(&name, "is new"));
+            }
+            if !is_new || self.tables[0].is_synced || self.unread.contains(&name) {
+                continue;
+            }
+            // A temporary slot would end with the connection, which must be opened again for a new table.
+            if self.job.declared[0].options.is_postgres && !self.job.settings.takes_checkpoints {
+                self.tables[0].policy.possible(format!(
+                    "the new table `{}` is not read, because the job takes no checkpoints; start the job again",
+                    name.name
+                ));
+                self.unread.push(name);
+            } else {
+                self.has_new_table = true;
+            }
         }
         Ok(())
+    }
+
+    /// A table that the log has created may be gone again, and the next plan would then be the same.
+    async fn exists(&mut self, name: &TableName) -> Result<bool> {
+        let options = &self.job.declared[0].options;
+        let connection = options.database.connect().await?;
+        // It waits for the statement that creates the table.
+        let _ = connection.describe(name).await;
+        Ok(tables::matching(options, connection.as_ref()).await?.contains(name))
     }
 
     fn is_full(&self) -> bool {
@@ -309,6 +386,12 @@ impl<'a> OpenCapture<'a> {
         if let Some(withheld) = self.withheld.take() {
             self.log.await_visible(withheld).await.map_err(|error| failed(self.job, error))?;
         }
+        let unread = self.snapshots.iter().filter(|snapshot| *snapshot.progress() != SnapshotProgress::Done);
+        self.job.metrics.send_modify(|metrics| {
+            metrics.tables = self.tables.len() as u32;
+            metrics.tables_in_snapshot = unread.count() as u32;
+            metrics.held_bytes = self.log.held_bytes();
+        });
         let state = self.state();
         self.job.output.state(state, has_caught_up).await
     }
@@ -321,11 +404,18 @@ impl<'a> OpenCapture<'a> {
         for (number, mut changes) in take(&mut self.changes).tables {
             let rows = self.log.take_rows(number).map_err(|error| self.snapshot_failed(number, error))?;
             let Some(mut rows) = rows else { continue };
+            let time_ms = changes.last().map(|change| change.time_ms);
+            self.job.metrics.send_modify(|metrics| metrics.read_through_ms = time_ms);
             if *self.snapshots[number].progress() != SnapshotProgress::Done {
                 let is_emitted = self.apply_to_snapshot(number, &rows, &changes).await?;
-                let mut flags = is_emitted.iter();
-                changes.retain(|_| flags.next() == Some(&true));
-                rows = filter_record_batch(&rows, &BooleanArray::from(is_emitted)).map_err(of_arrow)?;
+                let running = &self.added_columns(number).running;
+                if running.is_empty() {
+                    let mut flags = is_emitted.iter();
+                    changes.retain(|_| flags.next() == Some(&true));
+                    rows = filter_record_batch(&rows, &BooleanArray::from(is_emitted)).map_err(of_arrow)?;
+                } else {
+                    rows = with_nulls(&rows, running, |row| !is_emitted[row]).map_err(of_arrow)?;
+                }
             }
             self.emit(number, &changes, rows).await?;
         }
@@ -337,8 +427,9 @@ impl<'a> OpenCapture<'a> {
         &mut self,
         number: usize,
         rows: &RecordBatch,
-        changes: &[Change],
+        changes: &[RowChange],
     ) -> Result<Vec<bool>> {
+        let is_read_again = !self.added_columns(number).waiting.is_empty();
         let table = &self.tables[number];
         let snapshot = &mut self.snapshots[number];
         let keys = keys::texts(table, rows).map_err(of_arrow)?;
@@ -352,7 +443,7 @@ impl<'a> OpenCapture<'a> {
             let place = KeyPlace { is_at_most_emitted: places[0][row], is_at_most_chunk_end: places[1][row] };
             is_emitted
                 .push(snapshot.apply(key, place, || change.kind.adds_row().then(|| rows.slice(row, 1))));
-            if !is_emitted[row] {
+            if !is_emitted[row] || is_read_again {
                 self.has_changed[number] = true;
                 let withheld = self.withheld.get_or_insert_default();
                 if withheld.transactions.last() != Some(&change.transaction) {
@@ -365,10 +456,11 @@ impl<'a> OpenCapture<'a> {
         Ok(is_emitted)
     }
 
-    async fn emit(&mut self, number: usize, changes: &[Change], rows: RecordBatch) -> Result<()> {
+    async fn emit(&mut self, number: usize, changes: &[RowChange], rows: RecordBatch) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
+        let rows = with_nulls(&rows, &self.added_columns(number).waiting, |_| true).map_err(of_arrow)?;
         let rows = self
             .log
             .with_declared_types(number, rows)
@@ -397,7 +489,7 @@ fn merged(
     concat_batches(rows.schema_ref(), changed.values().flatten().chain([&kept]))
 }
 
-fn failed(job: &Capture, error: DriverError) -> Error {
+fn failed(job: &LogTask, error: DriverError) -> Error {
     let options = &job.declared[0].options;
     options.database.failed(ACTION, &options.id.name, error)
 }

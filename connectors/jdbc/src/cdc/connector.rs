@@ -14,15 +14,24 @@ use thalweg_connector_core::{
     source::{OpenChangeLog, OpenScan, SourceReader},
 };
 use thalweg_database::table::{ScanPlan, ScanPlanner, ScanRequest, provider};
-use thalweg_graph::table::{MetadataColumn, TableDescriptor};
+use thalweg_graph::{
+    JobId,
+    table::{MetadataColumn, TableDescriptor},
+};
 use thalweg_plan::{changelog_mode::ChangelogMode, connect::ChangeLogId, sql_type};
+use tokio::sync::watch;
 
 use super::{
     options::{self, CdcOptions},
     reader::LogReader,
-    tables,
+    slots::SlotRemoval,
+    synced_tables,
+    tables::{self, DeclaredTable},
 };
-use crate::relation::{self, Relation};
+use crate::{
+    driver::change_log::{LogSettings, OpenLog},
+    relation::{self, Relation},
+};
 
 /// The connector of a database's changes.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,7 +42,13 @@ pub enum CdcConnector {
 
 impl Connector for CdcConnector {
     fn capabilities(&self) -> Capabilities<'_> {
-        Capabilities { catalog: Some(self), source: Some(self), ..Capabilities::default() }
+        let reading = Capabilities { catalog: Some(self), source: Some(self), ..Capabilities::default() };
+        match self {
+            Self::MySql => reading,
+            Self::Postgres => {
+                Capabilities { sink: Some(&SlotRemoval), committer: Some(&SlotRemoval), ..reading }
+            }
+        }
     }
 
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
@@ -136,6 +151,35 @@ impl TableSource for CdcConnector {
 
     fn change_log(&self, table: &TableDescriptor) -> Option<ChangeLogId> {
         CdcOptions::of(table).ok().map(|options| options.id)
+    }
+
+    async fn synced_tables(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+    ) -> Result<Vec<TableDescriptor>> {
+        synced_tables::list(env, table).await
+    }
+
+    async fn check_change_log(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
+        // The tables of a pattern need not have the same columns.
+        let declared = DeclaredTable::new(env, table, String::new(), &Arc::new(Schema::empty()))?;
+        let options = &declared.options;
+        let connection = options.database.connect().await?;
+        let captured = declared.captured(connection.as_ref(), None).await?;
+        let mut tables = Vec::from_iter(captured.into_iter().map(|(table, _)| table));
+        // The server would end the connection of a running job with the same id.
+        let settings = LogSettings { server_id: None, ..options.log_settings(&[options], JobId(0), false) };
+        let request = OpenLog {
+            tables: &mut tables,
+            restored: None,
+            settings: &settings,
+            confirmed: watch::channel(0).1,
+        };
+        connection
+            .check_log(request)
+            .await
+            .map_err(|error| options.database.failed(tables::ACTION, &options.id.name, error))
     }
 
     fn open_change_log(

@@ -5,8 +5,11 @@
 
 mod options;
 mod snapshot;
+mod backfill;
 mod state;
 mod tables;
+mod synced_tables;
+mod slots;
 mod keys;
 mod output;
 mod capture;

@@ -14,6 +14,7 @@ use url::form_urlencoded;
 
 use crate::{
     driver::change_log::{LogSettings, LogStart},
+    options::{SYNCED_SCHEMA, SYNCED_TABLE},
     schema::TableName,
     session::Database,
 };
@@ -114,6 +115,8 @@ pub struct CdcOptions {
     /// MySQL's database, or PostgreSQL's schema.
     pub schema: NamePattern,
     pub table: NamePattern,
+    /// In a job of `sync_database`, the only table of those patterns that this one reads.
+    pub synced: Option<TableName>,
     pub has_snapshot: bool,
     pub chunk_rows: usize,
     pub is_upsert: bool,
@@ -159,7 +162,7 @@ impl CdcOptions {
         let connector = table.connector();
         let is_postgres = connector == POSTGRES;
         let mut own = table.options.clone();
-        own.retain(|name, _| !name.starts_with(URL_PREFIX));
+        own.retain(|name, _| !name.starts_with(URL_PREFIX) && !name.starts_with('$'));
         options::check(connector, &own, &declared(is_postgres))?;
         let given = TableOptions(&table.options);
         if given.contains_key(ALIGNMENT_GROUP) {
@@ -191,6 +194,10 @@ impl CdcOptions {
             secrets,
             schema,
             table: NamePattern::new("table-name", given.required(connector, "table-name")?)?,
+            synced: given.text(SYNCED_TABLE).map(|name| TableName {
+                schema: given.text(SYNCED_SCHEMA).map(str::to_owned),
+                name: name.to_owned(),
+            }),
             has_snapshot: mode == "initial",
             chunk_rows: given.value(CHUNK_SIZE).unwrap_or(CHUNK_ROWS).clamp(1, 1 << 20) as usize,
             is_upsert: given.text("changelog-mode").is_some_and(|mode| mode.eq_ignore_ascii_case("upsert")),

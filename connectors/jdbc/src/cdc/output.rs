@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::{state::ReaderState, tables::DeclaredTable};
 use crate::{
-    driver::change_log::{Change, RowKind},
+    driver::change_log::{RowChange, RowKind},
     schema::TableName,
 };
 
@@ -55,7 +55,7 @@ pub fn with_metadata(
     declared: &DeclaredTable,
     name: &TableName,
     rows: &RecordBatch,
-    changes: &[Change],
+    changes: &[RowChange],
 ) -> Result<RecordBatch, ArrowError> {
     let repeated = |text: &str| -> ArrayRef {
         Arc::new(StringViewArray::from_iter_values(repeat_n(text, changes.len())))

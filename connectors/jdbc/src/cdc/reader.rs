@@ -22,7 +22,7 @@ use tokio::{
 use tracing::Instrument as _;
 
 use super::{
-    capture::Capture,
+    capture::LogTask,
     output::{CaptureMessage, MessageSender},
     state::ReaderState,
     tables::DeclaredTable,
@@ -31,7 +31,7 @@ use super::{
 /// Reads all of a job's tables in one log.
 pub struct LogReader {
     /// Taken when the task starts.
-    capture: Option<Capture>,
+    capture: Option<LogTask>,
     task: JoinSet<Error>,
     messages: mpsc::Receiver<CaptureMessage>,
     /// The message whose rows have been returned only in part.
@@ -67,12 +67,13 @@ impl LogReader {
             last_rows: Instant::now(),
         });
         Ok(Self {
-            capture: Some(Capture {
+            capture: Some(LogTask {
                 declared,
                 settings,
                 confirmed: confirmations,
                 batch_rows: Arc::clone(&batch_rows),
                 fetch_interval: None,
+                metrics: request.metrics.clone(),
                 output: MessageSender { sender, held: None },
             }),
             task: JoinSet::new(),

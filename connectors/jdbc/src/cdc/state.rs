@@ -10,7 +10,7 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::table::Committable;
 
-use super::snapshot::SnapshotProgress;
+use super::{backfill::AddedColumns, snapshot::SnapshotProgress};
 use crate::driver::change_log::LogPosition;
 
 /// The name of the only position. Its number is the version of the format.
@@ -32,6 +32,8 @@ pub struct TableState {
     /// The columns of the key in `progress`.
     pub key: Vec<String>,
     pub progress: SnapshotProgress,
+    #[serde(default, skip_serializing_if = "AddedColumns::is_unused")]
+    pub added: AddedColumns,
 }
 
 impl ReaderState {

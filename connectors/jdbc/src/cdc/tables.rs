@@ -9,9 +9,14 @@ use thalweg_connector_core::{
     guarantees::LossPolicy,
     source::LoggedTable,
 };
+use thalweg_graph::table::{Column, TableDescriptor};
 use thalweg_plan::stream::changelog::with_weight;
 
-use super::{options::CdcOptions, snapshot::SnapshotProgress, state::ReaderState};
+use super::{
+    options::CdcOptions,
+    snapshot::SnapshotProgress,
+    state::{ReaderState, TableState},
+};
 use crate::{
     driver::{Connection, Select, change_log::CapturedTable},
     relation::Relation,
@@ -29,76 +34,107 @@ pub struct DeclaredTable {
     pub schema: SchemaRef,
     /// For each column but the weight, its metadata key if it has one.
     pub metadata: Vec<Option<String>>,
+    /// The declared columns, also those that are not read.
+    pub columns: Vec<Column>,
     pub primary_key: Vec<String>,
     pub policy: LossPolicy,
 }
 
 impl DeclaredTable {
+    /// `schema` has the columns that are read.
+    pub fn new(env: &Environment, table: &TableDescriptor, id: String, schema: &SchemaRef) -> Result<Self> {
+        let key_of = |name: &String| {
+            table
+                .metadata
+                .iter()
+                .find(|metadata| metadata.column.name == *name)
+                .map(|found| found.key.clone())
+        };
+        Ok(Self {
+            id,
+            options: CdcOptions::revealed(env, table)?,
+            schema: with_weight(schema),
+            metadata: schema.fields().iter().map(|field| key_of(field.name())).collect(),
+            columns: table.columns.clone(),
+            primary_key: table.primary_key.clone(),
+            policy: LossPolicy::of(table),
+        })
+    }
+
     pub fn all_of(env: &Environment, tables: &[LoggedTable]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
         for (position, LoggedTable { scan, schema, .. }) in tables.iter().enumerate() {
             let table = &scan.table;
-            let options = CdcOptions::revealed(env, table)?;
+            let earlier =
+                tables[..position].iter().filter(|other| other.scan.table.path == table.path).count();
+            let declared = Self::new(env, table, format!("{} {}", table.path, earlier + 1), schema)?;
             // Otherwise a table could be read with the stored password of another.
-            if all.first().is_some_and(|first| first.options.secrets != options.secrets) {
+            if all.first().is_some_and(|first| first.options.secrets != declared.options.secrets) {
                 return Err(Error::InvalidOption(format!(
                     "tables `{}` and `{}` share a connection, and have different passwords: give both the same",
                     tables[0].scan.table.path, table.path
                 )));
             }
-            let earlier =
-                tables[..position].iter().filter(|other| other.scan.table.path == table.path).count();
-            let key_of = |name: &String| {
-                table
-                    .metadata
-                    .iter()
-                    .find(|metadata| metadata.column.name == *name)
-                    .map(|found| found.key.clone())
-            };
-            all.push(Self {
-                id: format!("{} {}", table.path, earlier + 1),
-                options,
-                schema: with_weight(schema),
-                metadata: schema.fields().iter().map(|field| key_of(field.name())).collect(),
-                primary_key: table.primary_key.clone(),
-                policy: LossPolicy::of(table),
-            });
+            all.push(declared);
         }
         Ok(all)
     }
 
-    /// Describes the tables that this one reads, each with the progress of its snapshot.
+    /// Describes the tables that this one reads, each with its state. The state's `key` is the stored one.
     pub async fn captured(
         &self,
         connection: &dyn Connection,
         state: Option<&ReaderState>,
-    ) -> Result<Vec<(CapturedTable, SnapshotProgress)>> {
+    ) -> Result<Vec<(CapturedTable, TableState)>> {
         let stored = state.iter().flat_map(|state| state.tables.iter());
         let stored = Vec::from_iter(stored.filter(|(_, table)| table.declared == self.id));
         let fields = self.schema.fields().iter().zip(&self.metadata).filter(|(_, key)| key.is_none());
         let physical = Schema::new(Vec::from_iter(fields.map(|(field, _)| Arc::clone(field))));
         let mut captured = Vec::new();
-        for name in matching(&self.options, connection).await? {
+        let names = match &self.options.synced {
+            Some(name) => vec![name.clone()],
+            None => matching(&self.options, connection).await?,
+        };
+        for name in names {
             let relation = describe(&self.options, connection, &name).await?;
             self.check(&relation)?;
             let id = format!("{}: {}", self.id, relation.table.sql);
-            let progress = match stored.iter().find(|(known, _)| **known == id) {
-                Some((_, table)) => table.progress.clone(),
-                // A table that has come to match a pattern has rows that the job has not seen.
-                None if self.options.has_snapshot || !stored.is_empty() => SnapshotProgress::Unread,
-                None => SnapshotProgress::Done,
+            let mut own = match stored.iter().find(|(known, _)| **known == id) {
+                Some((_, table)) => TableState::clone(table),
+                None => {
+                    // A table that has come to match a pattern has rows that the job has not seen.
+                    let has_snapshot = self.options.has_snapshot || !stored.is_empty();
+                    let progress =
+                        if has_snapshot { SnapshotProgress::Unread } else { SnapshotProgress::Done };
+                    TableState {
+                        declared: self.id.clone(),
+                        key: Vec::new(),
+                        progress,
+                        added: Default::default(),
+                    }
+                }
             };
+            let is_synced = self.options.synced.is_some();
+            if is_synced {
+                own.added.update(
+                    self.columns.iter().map(|column| column.name.clone()).collect(),
+                    &mut own.progress,
+                );
+            }
+            let select = Select::of(&relation.table, relation.readable(&physical)?, self.options.chunk_rows);
             let table = CapturedTable {
                 id,
                 name,
-                select: Select::of(&relation.table, relation.readable(&physical)?, self.options.chunk_rows),
-                needs_snapshot: progress != SnapshotProgress::Done,
+                // Nobody has declared the types, so a value that does not fit is an error, and is not rounded.
+                select: Select { is_copy: is_synced, is_inferred: is_synced, ..select },
+                needs_snapshot: own.progress != SnapshotProgress::Done,
+                is_synced,
                 key_columns: 0,
                 is_upsert: self.options.is_upsert,
                 zone: self.options.zone,
                 policy: self.policy.clone(),
             };
-            captured.push((table, progress));
+            captured.push((table, own));
         }
         for (id, _) in stored.iter().filter(|(id, _)| captured.iter().all(|(table, _)| table.id != **id)) {
             let name = id.strip_prefix(&self.id).unwrap_or(id).trim_start_matches([':', ' ']);
@@ -144,8 +180,8 @@ pub async fn matching(options: &CdcOptions, connection: &dyn Connection) -> Resu
     }
     let rows = connection.query(options.database.dialect.find_logged_tables()).await;
     let rows = rows.map_err(|error| options.database.failed(ACTION, &options.table.text, error))?;
-    let name = |mut row: Vec<Option<String>>| Some(TableName { name: row.pop()??, schema: row.pop()? });
-    let names = Vec::from_iter(rows.into_iter().filter_map(name).filter(|name| options.matches(name)));
+    let names =
+        Vec::from_iter(rows.into_iter().filter_map(TableName::of_row).filter(|name| options.matches(name)));
     if names.is_empty() {
         return Err(Error::Invalid(format!(
             "no table that the user may read matches `{}` in `{}`: check `table-name` and the user's privileges",

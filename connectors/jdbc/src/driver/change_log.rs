@@ -23,6 +23,8 @@ pub const TRUNCATED: &str = "has lost rows by `TRUNCATE` or with a partition, an
                              job's sinks and start it without state, and ask the table's owner to use `DELETE`";
 pub const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema change, or is no longer \
                             published: unless its rows are the same, start the job without state";
+pub const CONVERTED: &str = "may have values that `ALTER TABLE` has converted, and the log does not have them: start the \
+                             job without state";
 
 /// The text of each column of a primary key. Binary values are hexadecimal, and instants are microseconds.
 pub type KeyText = Vec<String>;
@@ -52,7 +54,7 @@ pub trait ChangeLog: Send {
     fn has_reached_mark(&self) -> bool;
 
     /// Waits until queries see the transactions that were read.
-    async fn await_visible(&mut self, withheld: Withheld) -> DriverResult<()>;
+    async fn await_visible(&mut self, withheld: WithheldChanges) -> DriverResult<()>;
 
     /// Runs a query with a limit, and returns its first batch and whether further rows were left out.
     async fn read_chunk(&mut self, select: &Select) -> DriverResult<(Option<RecordBatch>, bool)>;
@@ -63,6 +65,11 @@ pub trait ChangeLog: Send {
 
     /// Runs a query that returns few rows, and returns their values as text.
     async fn query(&mut self, sql: &str) -> DriverResult<Vec<Vec<Option<String>>>>;
+
+    /// Returns how much of its log the server keeps for this reader, as of the last look.
+    fn held_bytes(&self) -> Option<u64> {
+        None
+    }
 
     /// Converts the columns that the driver has read in another type than the declared one.
     fn with_declared_types(&self, _table: usize, rows: RecordBatch) -> DriverResult<RecordBatch> {
@@ -82,7 +89,7 @@ pub enum LogEvent {
 
 /// Changes that were read and not emitted, because a later chunk is expected to have them.
 #[derive(Debug, Default)]
-pub struct Withheld {
+pub struct WithheldChanges {
     pub transactions: Vec<u32>,
     /// The table and the key of one of the latest.
     pub last_key: Option<(usize, KeyText)>,
@@ -143,6 +150,8 @@ pub struct CapturedTable {
     pub key_columns: usize,
     /// Whether an update needs no old row, and a delete only its key.
     pub is_upsert: bool,
+    /// Whether the job reads all its columns, and is planned again when they change.
+    pub is_synced: bool,
     /// `server-time-zone`.
     pub zone: Option<Zone>,
     pub policy: LossPolicy,
@@ -184,10 +193,28 @@ pub struct TableDefinition {
     pub oid: u32,
     /// The ids of its partitions in PostgreSQL.
     pub partitions: Vec<u32>,
-    /// All columns, in the order of a binlog's rows, which have no names.
+    /// All columns, in the order of a binlog's rows, which have no names. In PostgreSQL, those of an enum, with
+    /// its labels as their type.
     pub columns: Vec<ColumnDefinition>,
     /// Whether the columns were described at a later position than the one from which the log was read.
     pub is_assumed: bool,
+    /// PostgreSQL's columns. Its log has no DDL, so they are compared with the catalog.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attributes: Vec<PgAttribute>,
+    /// The `relfilenode` of the table and of each partition, by id. Rewriting the rows changes it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<u32, u32>,
+}
+
+/// A row of `pg_attribute`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PgAttribute {
+    pub name: String,
+    pub number: i32,
+    pub type_id: u32,
+    pub modifier: i32,
+    /// The transaction that has last altered the column.
+    pub xmin: u32,
 }
 
 /// A column as the server has described it.
@@ -216,7 +243,7 @@ impl RowKind {
 
 /// What a log says of a changed row beside its values.
 #[derive(Debug, Clone, Copy)]
-pub struct Change {
+pub struct RowChange {
     pub kind: RowKind,
     /// Milliseconds since the Unix epoch, or 0 for a row of the snapshot.
     pub time_ms: i64,
@@ -228,18 +255,20 @@ pub struct Change {
 #[derive(Debug, Default)]
 pub struct ChangeBuffer {
     /// The changes of each table, in the order of the tables' first changes.
-    pub tables: Vec<(usize, Vec<Change>)>,
+    pub tables: Vec<(usize, Vec<RowChange>)>,
     pub rows: usize,
     pub bytes: usize,
     /// The tables that have changed in a way that the log has no rows for, each with the reason.
     pub losses: Vec<(usize, String)>,
     /// The tables that may have been created.
     pub created: Vec<TableName>,
+    /// The tables whose columns or keys may have changed.
+    pub altered: Vec<usize>,
 }
 
 impl ChangeBuffer {
     /// Records a row that the driver has decoded from so many bytes.
-    pub fn record(&mut self, table: usize, change: Change, bytes: usize) {
+    pub fn record(&mut self, table: usize, change: RowChange, bytes: usize) {
         self.rows += 1;
         self.bytes += bytes;
         match self.tables.iter_mut().rev().find(|(known, _)| *known == table) {

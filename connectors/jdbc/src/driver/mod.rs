@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use thalweg_plan::functions::zone::Zone;
 
-use self::change_log::{ChangeLog, OpenLog};
+use self::change_log::{ChangeBuffer, ChangeLog, OpenLog};
 use crate::schema::{Column, Mapped, Table, TableName, Target};
 
 pub type DriverResult<T> = Result<T, DriverError>;
@@ -227,6 +227,17 @@ pub trait Connection: Send + Sync {
     /// Opens the database's log, and keeps this connection for its queries.
     async fn open_log(self: Box<Self>, _request: OpenLog<'_>) -> DriverResult<Box<dyn ChangeLog>> {
         Err(DriverError::new(ErrorKind::Permanent, "the log of this database cannot be read"))
+    }
+
+    /// Checks that the log can be opened and read, and leaves nothing on the server.
+    async fn check_log(self: Box<Self>, request: OpenLog<'_>) -> DriverResult<()> {
+        self.open_log(request).await?.read(true, &mut ChangeBuffer::default()).await.map(drop)
+    }
+
+    /// Drops a replication slot once no connection uses it. With `server`, it does so only in that cluster.
+    /// Returns whether it has.
+    async fn drop_slot(&self, _name: &str, _server: Option<&str>) -> DriverResult<bool> {
+        Ok(false)
     }
 
     /// Inserts `rows`, which have the target's columns.

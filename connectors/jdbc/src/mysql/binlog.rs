@@ -5,10 +5,18 @@ use std::{collections::BTreeMap, time::Duration};
 use mysql_async::{BinlogStream, BinlogStreamRequest, Sid};
 use tokio::time::{Instant, sleep};
 
-use super::{client::Client, error::permanent, gtids::GtidSet, literal::string};
-use crate::driver::{
-    DriverError, DriverResult, ErrorKind,
-    change_log::{CapturedTable, LogPosition, LogSettings, LogStart, POLL_INTERVAL},
+use super::{
+    client::Client,
+    error::permanent,
+    gtids::GtidSet,
+    literal::{quoted, string},
+};
+use crate::{
+    driver::{
+        DriverError, DriverResult, ErrorKind,
+        change_log::{CapturedTable, LogPosition, LogSettings, LogStart, POLL_INTERVAL},
+    },
+    schema::TableName,
 };
 
 /// A quiet server sends its position this often.
@@ -44,8 +52,9 @@ pub struct BinlogServer(BTreeMap<String, String>);
 
 impl BinlogServer {
     pub async fn of(client: &mut Client) -> DriverResult<Self> {
-        let names = "binlog_order_commits gtid_mode log_replica_updates log_slave_updates lower_case_table_names \
-                     read_only rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled server_id server_uuid version";
+        let names = "binlog_order_commits gtid_mode innodb_native_foreign_keys log_replica_updates log_slave_updates \
+                     lower_case_table_names read_only rpl_semi_sync_master_enabled rpl_semi_sync_source_enabled \
+                     server_id server_uuid version";
         let names = Vec::from_iter(names.split(' ').chain(REQUIRED.map(|(name, _)| name)).map(string));
         let rows = client
             .query(&format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", names.join(", ")))
@@ -102,15 +111,47 @@ impl BinlogServer {
                      or `binlog-ignore-db`"
                 )));
             }
+            let report = |what: &str| table.policy.found(what).map_err(|error| permanent(error.to_string()));
             if table.needs_snapshot && commits_late && !self.is_mariadb() && self.get("gtid_mode") != "ON" {
-                table.policy.possible(
-                    "the server may log a transaction long before queries see it, and the snapshot may then miss it; \
+                report(
+                    "the server may log a transaction long before queries see it, and the snapshot may then miss it: \
                      ask the administrator for `gtid_mode` = ON",
-                );
+                )?;
             }
-            warn_of_cascades(client, table).await?;
+            if let Some(what) = self.unlogged_cascade(client, &table.name).await? {
+                report(&format!("{} {what}", table.select.table.sql))?;
+            }
         }
         Ok(())
+    }
+
+    /// Says which foreign key changes the table's rows without logging them. InnoDB does that by itself, unless the
+    /// server takes it over, as MySQL 9.6 does.
+    pub async fn unlogged_cascade(
+        &self,
+        client: &mut Client,
+        table: &TableName,
+    ) -> DriverResult<Option<String>> {
+        if self.get("innodb_native_foreign_keys") == "OFF" {
+            return Ok(None);
+        }
+        // `information_schema` hides a constraint from a user who may only read its table.
+        let name = format!("{}.{}", quoted(table.schema.as_deref().unwrap_or_default()), quoted(&table.name));
+        let definition = client.query(&format!("SHOW CREATE TABLE {name}")).await?.concat().pop().flatten();
+        let definition = definition.unwrap_or_default();
+        let mut constraints =
+            definition.lines().filter_map(|line| line.trim_start().strip_prefix("CONSTRAINT "));
+        let name = constraints.find_map(|line| {
+            let (name, rest) = line.split_once(" FOREIGN KEY ")?;
+            let actions = rest.rsplit(')').next()?;
+            (actions.contains("CASCADE") || actions.contains("SET NULL")).then_some(name)
+        });
+        Ok(name.map(|name| {
+            format!(
+                "has the foreign key {name}, and the binlog lacks the rows that it deletes or updates: ask the \
+                 administrator for MySQL 9.6 or later, or make sure that the application changes those rows itself"
+            )
+        }))
     }
 
     /// Returns the file, the offset, and the two lists of databases. MySQL 8.4 has renamed the statement.
@@ -249,23 +290,6 @@ async fn visible_end(client: &mut Client) -> DriverResult<BinlogOffset> {
     let rows = client.query("SHOW STATUS LIKE 'binlog\\_snapshot\\_%'").await?;
     let value = |row: usize| rows.get(row).and_then(|row| row.get(1).cloned().flatten()).unwrap_or_default();
     Ok(BinlogOffset { file: value(0), offset: value(1).parse().unwrap_or(0) })
-}
-
-/// InnoDB changes the rows of a cascade by itself, and the binlog lacks them before MySQL 9.6.
-async fn warn_of_cascades(client: &mut Client, table: &CapturedTable) -> DriverResult<()> {
-    let sql = format!(
-        "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA = {} \
-         AND TABLE_NAME = {} AND (DELETE_RULE IN ('CASCADE', 'SET NULL') OR UPDATE_RULE IN ('CASCADE', 'SET NULL'))",
-        string(table.name.schema.as_deref().unwrap_or_default()),
-        string(&table.name.name)
-    );
-    if let Some(name) = first(client, &sql).await? {
-        table.policy.possible(format!(
-            "the binlog may lack the rows that the foreign key `{name}` deletes or updates; have the application \
-             change them itself"
-        ));
-    }
-    Ok(())
 }
 
 async fn first(client: &mut Client, sql: &str) -> DriverResult<Option<String>> {

@@ -26,8 +26,8 @@ use super::{
 use crate::driver::{
     DriverError, DriverResult, ErrorKind, Select,
     change_log::{
-        Change, ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, LogStart, OpenLog, RowKind,
-        TableDefinition, Withheld,
+        CONVERTED, ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, LogStart, OpenLog, RowChange,
+        RowKind, TableDefinition, WithheldChanges,
     },
 };
 
@@ -156,9 +156,11 @@ impl MySqlLog {
                 self.transaction = Some(OpenTransaction { gtid, ..OpenTransaction::default() });
             }
             Some(EventData::AnonymousGtidEvent(_)) => self.transaction = Some(OpenTransaction::default()),
-            Some(EventData::QueryEvent(query)) => self.statement(&query.query(), &query.schema(), changes),
+            Some(EventData::QueryEvent(query)) => {
+                self.statement(&query.query(), &query.schema(), changes).await?
+            }
             Some(EventData::ExecuteLoadQueryEvent(load)) => {
-                self.statement(&load.query(), &load.schema(), changes)
+                self.statement(&load.query(), &load.schema(), changes).await?
             }
             Some(EventData::TableMapEvent(map)) => self.table_map(&map, event.data()).await?,
             Some(EventData::RowsEvent(rows)) => {
@@ -198,10 +200,10 @@ impl MySqlLog {
         Ok(())
     }
 
-    fn statement(&mut self, sql: &str, database: &str, changes: &mut ChangeBuffer) {
+    async fn statement(&mut self, sql: &str, database: &str, changes: &mut ChangeBuffer) -> DriverResult<()> {
         if sql == "BEGIN" || sql.starts_with("XA START") {
             self.transaction.get_or_insert_default().has_begun = true;
-            return;
+            return Ok(());
         }
         if sql.starts_with("ROLLBACK") {
             self.lose_transaction(
@@ -212,32 +214,57 @@ impl MySqlLog {
         if !["COMMIT", "ROLLBACK"].contains(&sql) {
             let statement = LoggedStatement::new(sql, database, self.server.ignores_case());
             changes.created.extend(statement.created());
-            let mut has_altered = false;
-            for (number, table) in
-                self.tables.iter_mut().enumerate().filter(|(number, _)| !self.added.contains(number))
-            {
-                let read =
-                    Vec::from_iter(table.select.columns.iter().map(|mapped| mapped.column.name.as_str()));
-                let mut columns = table.definition.columns.clone();
-                if let Err(what) = statement.apply(&table.name, &mut columns, &read) {
-                    // A job that goes on regardless describes the table again.
-                    columns.clear();
-                    changes.losses.push((number, what));
+            for number in 0..self.tables.len() {
+                if !self.added.contains(&number) {
+                    self.follow_statement(&statement, number, changes).await?;
                 }
-                if columns != table.definition.columns {
-                    table.definition.columns = columns;
-                    table.layout = None;
-                    has_altered = true;
-                }
-            }
-            if has_altered {
-                self.store_definitions();
             }
             if self.transaction.as_ref().is_some_and(|transaction| transaction.has_begun) {
-                return;
+                return Ok(());
             }
         }
         self.commit();
+        Ok(())
+    }
+
+    async fn follow_statement(
+        &mut self,
+        statement: &LoggedStatement,
+        number: usize,
+        changes: &mut ChangeBuffer,
+    ) -> DriverResult<()> {
+        let table = &mut self.tables[number];
+        let read = Vec::from_iter(table.select.columns.iter().map(|mapped| mapped.column.name.as_str()));
+        let earlier = table.definition.columns.clone();
+        let mut stated = Vec::new();
+        if let Err(what) = statement.apply(&table.name, &mut table.definition.columns, &read, &mut stated) {
+            // A job that goes on regardless describes the table again.
+            table.definition.columns.clear();
+            changes.losses.push((number, what));
+        }
+        let has_other_columns = table.definition.columns != earlier;
+        if statement.alters(&table.name) {
+            changes.altered.push(number);
+            let checked = async {
+                table.describe_altered(&mut self.client, &self.url).await?;
+                self.server.unlogged_cascade(&mut self.client, &table.name).await
+            };
+            match checked.await {
+                Ok(cascade) => changes.losses.extend(cascade.map(|what| (number, what))),
+                // A later statement of the log says what has become of the table.
+                Err(error) if error.kind == ErrorKind::NoTable => {}
+                Err(error) => return Err(error),
+            }
+            table.set_stated_types(stated);
+            changes
+                .losses
+                .extend(table.has_converted_values(&earlier).then(|| (number, CONVERTED.to_owned())));
+        }
+        if has_other_columns {
+            table.layout = None;
+            self.store_definitions();
+        }
+        Ok(())
     }
 
     async fn table_map(&mut self, map: &TableMapEvent<'_>, body: &[u8]) -> DriverResult<()> {
@@ -298,7 +325,7 @@ impl MySqlLog {
                     break;
                 }
                 self.tables[*number].push(&mut data)?;
-                changes.record(*number, Change { kind, time_ms, transaction: 0 }, bytes - data.len());
+                changes.record(*number, RowChange { kind, time_ms, transaction: 0 }, bytes - data.len());
             }
         }
         Ok(())
@@ -371,7 +398,7 @@ impl ChangeLog for MySqlLog {
         self.offset.has_reached(&self.mark)
     }
 
-    async fn await_visible(&mut self, withheld: Withheld) -> DriverResult<()> {
+    async fn await_visible(&mut self, withheld: WithheldChanges) -> DriverResult<()> {
         let waiting =
             self.server.await_visible(&mut self.client, &self.last_change, self.gtids.as_ref(), self.timeout);
         if !waiting.await?

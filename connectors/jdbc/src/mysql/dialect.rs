@@ -58,6 +58,14 @@ impl Dialect for MySql {
         types::created(declared, is_key)
     }
 
+    /// `utf8mb4_bin` ignores trailing spaces. MySQL has no other binary collation before 8.0.17.
+    fn find_key_collation(&self) -> Option<&'static str> {
+        Some(
+            "SELECT COLLATION_NAME FROM information_schema.COLLATIONS \
+             WHERE COLLATION_NAME IN ('utf8mb4_0900_bin', 'utf8mb4_nopad_bin') ORDER BY 1 DESC",
+        )
+    }
+
     fn condition(&self, column: &Mapped, test: Test<'_>) -> Option<String> {
         condition(column, test)
     }

@@ -6,6 +6,7 @@ use datafusion::sql::sqlparser::{
     tokenizer::{Token, Tokenizer},
 };
 
+use super::stated_type;
 use crate::{
     driver::change_log::{ColumnDefinition, REPLACED, TRUNCATED},
     schema::TableName,
@@ -29,6 +30,9 @@ const NO_COLUMN: [&str; 12] = [
 
 const NOT_ROWS: &str = "was changed by a session with `binlog_format` STATEMENT or MIXED, so the log lacks the rows: \
                         ask the administrator for ROW in all sessions, and start the job without state";
+
+/// The name of each column that a statement has defined, and its type as the server would show it.
+pub type StatedTypes = Vec<(String, String)>;
 
 /// The tokens of a statement.
 pub struct LoggedStatement {
@@ -66,12 +70,23 @@ impl LoggedStatement {
         }
     }
 
+    /// Returns whether this is an `ALTER TABLE` of the table.
+    pub fn alters(&self, table: &TableName) -> bool {
+        let rest = skip(self.tokens.get(1..).unwrap_or_default(), &["ONLINE", "IGNORE"]);
+        starts(&self.tokens, &["ALTER"])
+            && starts(rest, &["TABLE"])
+            && self
+                .table(optional(&rest[1..]))
+                .is_some_and(|(altered, _)| self.is_same_table(&altered, table))
+    }
+
     /// Applies the statement to the table's columns. Fails if it changes rows, or drops a column that is `read`.
     pub fn apply(
         &self,
         table: &TableName,
         columns: &mut Vec<ColumnDefinition>,
         read: &[&str],
+        stated: &mut StatedTypes,
     ) -> Result<(), String> {
         let Some((verb, rest)) = self.tokens.split_first() else { return Ok(()) };
         let rest = skip(rest, &["ONLINE", "IGNORE"]);
@@ -96,7 +111,7 @@ impl LoggedStatement {
             "ALTER" if is_table(rest) => {
                 let Some((altered, clauses)) = self.table(optional(&rest[1..])) else { return Ok(()) };
                 if self.is_same_table(&altered, table) {
-                    return split(clauses).try_for_each(|clause| alter(clause, columns, read));
+                    return split(clauses).try_for_each(|clause| alter(clause, columns, read, stated));
                 }
                 if !(starts(clauses, &["EXCHANGE"]) || starts(clauses, &["CONVERT", "TABLE"]))
                     || !names(clauses)
@@ -142,7 +157,12 @@ impl LoggedStatement {
 }
 
 /// Applies one clause of `ALTER TABLE`.
-fn alter(clause: &[Token], columns: &mut Vec<ColumnDefinition>, read: &[&str]) -> Result<(), String> {
+fn alter(
+    clause: &[Token],
+    columns: &mut Vec<ColumnDefinition>,
+    read: &[&str],
+    stated: &mut StatedTypes,
+) -> Result<(), String> {
     let Some((verb, rest)) = clause.split_first() else { return Ok(()) };
     let verb = verb.to_string().to_uppercase();
     let is_column = !rest.first().is_some_and(|word| NO_COLUMN.iter().any(|other| is(word, other)));
@@ -156,16 +176,23 @@ fn alter(clause: &[Token], columns: &mut Vec<ColumnDefinition>, read: &[&str]) -
         }
         "DISCARD" | "IMPORT" => return Err(REPLACED.to_owned()),
         "CONVERT" => {
-            columns.iter_mut().for_each(|column| column.type_name.clear());
+            let has_members = |type_name: &str| type_name.starts_with("enum") || type_name.starts_with("set");
+            for column in
+                columns.iter_mut().filter(|it| it.collation.is_some() && !has_members(&it.type_name))
+            {
+                column.type_name.clear();
+            }
             return Ok(());
         }
         _ if !is_column || (is_conditional && is_known == (verb == "ADD")) => return Ok(()),
         "ADD" if definition.first() == Some(&Token::LParen) => {
             let list = split(&definition[1..definition.len() - 1]);
-            return list.into_iter().try_for_each(|one| alter(&[&clause[..1], one].concat(), columns, read));
+            return list
+                .into_iter()
+                .try_for_each(|one| alter(&[&clause[..1], one].concat(), columns, read, stated));
         }
         "ADD" | "MODIFY" => (Some(old), definition),
-        "CHANGE" => (definition.get(1).and_then(name), definition),
+        "CHANGE" => (definition.get(1).and_then(name), definition.get(1..).unwrap_or_default()),
         "RENAME" if starts(rest, &["COLUMN"]) => (definition.get(2).and_then(name), &[][..]),
         "RENAME" => return Err(REPLACED.to_owned()),
         "DROP" => (None, definition),
@@ -179,6 +206,11 @@ fn alter(clause: &[Token], columns: &mut Vec<ColumnDefinition>, read: &[&str]) -
         ));
     }
     let earlier = position(columns, old);
+    let type_name = match verb.as_str() {
+        "RENAME" => earlier.map(|at| columns[at].type_name.clone()),
+        _ => stated_type::parse(definition.get(1..).unwrap_or_default()),
+    };
+    stated.extend(new.map(str::to_owned).zip(type_name));
     columns.retain(|column| !is_same_column(&column.name, old));
     let at = match definition {
         [.., first] if is(first, "FIRST") => Some(0),
@@ -257,14 +289,14 @@ mod tests {
         let column = |name: &str| ColumnDefinition {
             name: name.to_owned(),
             type_name: "int".to_owned(),
-            collation: None,
+            collation: (name == "c").then(|| "latin1_bin".to_owned()),
         };
         let mut columns = ["a", "b", "c"].map(column).to_vec();
         let table = TableName { schema: Some("shop".to_owned()), name: "t".to_owned() };
         let shown = |column: &ColumnDefinition| {
             column.name.clone() + if column.type_name.is_empty() { "?" } else { "" }
         };
-        match LoggedStatement::new(sql, "shop", false).apply(&table, &mut columns, &["a"]) {
+        match LoggedStatement::new(sql, "shop", false).apply(&table, &mut columns, &["a"], &mut Vec::new()) {
             Ok(()) => Vec::from_iter(columns.iter().map(shown)).join(" "),
             Err(lost) => lost,
         }
@@ -287,12 +319,32 @@ mod tests {
                 "ALTER TABLE t ADD COLUMN IF NOT EXISTS b INT FIRST, MODIFY IF EXISTS z INT, DROP KEY a",
                 "a b c",
             ),
-            ("SET STATEMENT x = 1 FOR ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "a? b? c?"),
+            ("SET STATEMENT x = 1 FOR ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "a b c?"),
             ("ALTER TABLE other.t DROP a", "a b c"),
             ("REPLACE INTO checksums SELECT COUNT(*) FROM t", "a b c"),
             ("DROP TEMPORARY TABLE t", "a b c"),
         ] {
             assert_eq!(after(sql), expected, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_statement_names_the_types_that_it_gives() {
+        let table = TableName { schema: Some("shop".to_owned()), name: "t".to_owned() };
+        for (clause, expected) in [
+            (r#"MODIFY a ENUM('it''s ', "b,\\") NOT NULL"#, r"enum('it''s','b,\\')"),
+            ("CHANGE b a INTEGER(11) UNSIGNED COMMENT 'x'", "int unsigned"),
+            ("ADD COLUMN a BIGINT DEFAULT (CAST(b AS UNSIGNED))", "bigint"),
+            ("ADD (a NUMERIC(5))", "decimal(5,0)"),
+            ("MODIFY a DATETIME(0)", "datetime"),
+            ("MODIFY a VARCHAR(3)", "varchar(3)"),
+            ("MODIFY a SET(x'41')", ""),
+        ] {
+            let mut stated = Vec::new();
+            let statement = LoggedStatement::new(&format!("ALTER TABLE t {clause}"), "shop", false);
+            statement.apply(&table, &mut Vec::new(), &[], &mut stated).unwrap();
+            let of_a = stated.into_iter().filter(|(name, _)| name == "a");
+            assert_eq!(String::from_iter(of_a.map(|(_, type_name)| type_name)), expected, "{clause}");
         }
     }
 

@@ -19,9 +19,10 @@ use super::{
     describe,
     error::permanent,
     literal::{quoted, string},
-    logged_statement::position,
+    logged_statement::{StatedTypes, position},
     logged_values::{self, ValueConverter, fraction, has_text},
-    types::{Type, from_micros},
+    stated_type,
+    types::{Type, from_micros, keeps_values},
     url::Url,
 };
 use crate::{
@@ -103,7 +104,8 @@ impl BinlogTable {
             ValueConverter::new(client, &column[0], mapped.field.data_type()).await?;
             let unsupported =
                 || permanent(format!("the type of column `{}` is not supported", mapped.column.name));
-            decoders.push(decoder(mapped, false, url.zero_dates, 0).ok_or_else(unsupported)?);
+            decoders
+                .push(decoder(mapped, table.select.is_inferred, url.zero_dates, 0).ok_or_else(unsupported)?);
         }
         let zone = match table.zone {
             None if !local_times.is_empty() => server_zone(client).await?,
@@ -124,6 +126,48 @@ impl BinlogTable {
         })
     }
 
+    /// Gives the columns that `ALTER TABLE` has named the types that they have now. Returns whether there were any.
+    pub async fn describe_altered(&mut self, client: &mut Client, url: &Url) -> DriverResult<bool> {
+        let known = &mut self.definition.columns;
+        if !known.is_empty() && known.iter().all(|column| !column.type_name.is_empty()) {
+            return Ok(false);
+        }
+        let current = columns_of(&describe::table(client, url, &self.name).await?);
+        for column in known.iter_mut().filter(|column| column.type_name.is_empty()) {
+            *column =
+                position(&current, &column.name).map_or_else(|| column.clone(), |at| current[at].clone());
+        }
+        if known.is_empty() {
+            *known = current;
+        }
+        Ok(true)
+    }
+
+    /// Corrects the types of `describe_altered`, which may be those of a later statement.
+    pub fn set_stated_types(&mut self, stated: StatedTypes) {
+        let columns = &mut self.definition.columns;
+        for (name, type_name) in stated {
+            if let Some(at) = position(columns, &name)
+                && stated_type::replaces(&type_name, &columns[at].type_name)
+            {
+                columns[at].type_name = type_name;
+            }
+        }
+    }
+
+    /// Returns whether a column that is read may have other values than it had with its type in `earlier`.
+    pub fn has_converted_values(&self, earlier: &[ColumnDefinition]) -> bool {
+        self.select.columns.iter().any(|mapped| {
+            let type_in = |columns: &[ColumnDefinition]| {
+                let type_name = columns[position(columns, &mapped.column.name)?].type_name.clone();
+                (!type_name.is_empty()).then(|| Column { type_name, ..Column::default() })
+            };
+            type_in(earlier)
+                .zip(type_in(&self.definition.columns))
+                .is_some_and(|(old, new)| !keeps_values(&old, &new))
+        })
+    }
+
     /// Takes the event that precedes rows of the table. Returns whether `definition` has changed.
     pub async fn set_layout(
         &mut self,
@@ -135,18 +179,8 @@ impl BinlogTable {
         if self.layout.as_ref().is_some_and(|layout| layout.event == body) {
             return Ok(false);
         }
-        let known = &mut self.definition.columns;
-        let is_stale = known.is_empty() || known.iter().any(|column| column.type_name.is_empty());
-        if is_stale {
-            let current = columns_of(&describe::table(client, url, &self.name).await?);
-            for column in known.iter_mut().filter(|column| column.type_name.is_empty()) {
-                *column =
-                    position(&current, &column.name).map_or_else(|| column.clone(), |at| current[at].clone());
-            }
-            if known.is_empty() {
-                *known = current;
-            }
-        }
+        let is_stale = self.describe_altered(client, url).await?;
+        let known = &self.definition.columns;
         let count = event.columns_count() as usize;
         // An index may add hidden columns at the end.
         if count < known.len() || (count > known.len() && self.definition.is_assumed) {

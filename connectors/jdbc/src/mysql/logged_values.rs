@@ -228,7 +228,7 @@ pub fn fraction(micros: u32, digits: u8) -> String {
 }
 
 /// Parses `enum('a','it''s')`.
-fn members(type_name: &str) -> Vec<String> {
+pub fn members(type_name: &str) -> Vec<String> {
     let mut members = Vec::new();
     let mut characters = type_name.chars().peekable();
     while characters.any(|character| character == '\'') {

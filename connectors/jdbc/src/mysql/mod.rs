@@ -21,6 +21,7 @@ mod gtids;
 mod logged_statement;
 mod json_text;
 mod logged_values;
+mod stated_type;
 mod logged_table;
 mod binlog;
 mod change_log;

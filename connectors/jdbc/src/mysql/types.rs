@@ -177,6 +177,41 @@ pub fn created(declared: &SqlType, is_key: bool) -> Option<String> {
     })
 }
 
+/// Returns whether `ALTER TABLE` keeps every value when it gives a column the type of `new`, in any `sql_mode`.
+pub fn keeps_values(old: &Column, new: &Column) -> bool {
+    let capacity = |column: &Column| {
+        let mut words = column.type_name.split(['(', ')', ' ']);
+        match words.next().unwrap_or_default() {
+            "tinytext" | "tinyblob" => 255,
+            "text" | "blob" => 65_535,
+            "mediumtext" | "mediumblob" => 16_777_215,
+            "longtext" | "longblob" => u32::MAX,
+            _ => words.next().and_then(|length| length.parse().ok()).unwrap_or(0),
+        }
+    };
+    let is = |column: &Column, name: &str| column.type_name.starts_with(name);
+    match (Type::of(old), Type::of(new)) {
+        _ if old.type_name == new.type_name => true,
+        // A `char` drops spaces at the end, and a `binary` adds zeros.
+        (Type::Text, Type::Text) | (Type::Binary, Type::Binary) => {
+            capacity(new) >= capacity(old) && !is(new, "binary") && (is(old, "char") || !is(new, "char"))
+        }
+        (Type::Enum, Type::Enum) => {
+            let members =
+                |column: &Column| column.type_name.split_once('(').map(|(_, list)| list.replace(')', ","));
+            members(old)
+                .zip(members(new))
+                .is_some_and(|(old, new)| old.split_inclusive("',").all(|it| new.contains(it)))
+        }
+        (Type::Enum, Type::Text) => capacity(new) as usize >= old.type_name.len().min(255),
+        (Type::Integer(old), Type::Integer(new)) => new >= old,
+        (Type::Decimal(old, old_scale), Type::Decimal(new, new_scale)) => {
+            SqlType::Decimal(new, new_scale).holds(&SqlType::Decimal(old, old_scale))
+        }
+        (old, new) => old.inferred() != new.inferred() && new.inferred().holds(&old.inferred()),
+    }
+}
+
 /// Returns the SQL expression that reads a column as its declared type.
 pub fn selected(mapped: &Mapped) -> String {
     let name = &mapped.sql;

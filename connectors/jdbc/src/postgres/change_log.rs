@@ -10,36 +10,30 @@ use tokio_postgres::types::Type;
 
 use super::{
     client::Session,
-    condition::string,
     decode::Decoder,
     dialect::Postgres,
     logged_table::PublishedTable,
-    pgoutput::{Cell, OldRow, PluginMessage},
-    replication::{ReplicationConnection, ReplicationStream, StreamMessage},
+    pgoutput::{ColumnValue, OldRow, PluginMessage},
+    replication::{ReplicationStream, StreamMessage},
     scan,
     slot::{self, lsn, refusal},
+    table_changes::{definition, loss},
     types::EPOCH_US,
 };
 use crate::{
     dialect::Dialect as _,
     driver::{
-        DriverResult, ErrorKind, Select,
+        DriverResult, Select,
         change_log::{
-            Change, ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, OpenLog, POLL_INTERVAL,
-            REPLACED, RowKind, TRUNCATED, TableDefinition, Withheld,
+            ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, OpenLog, POLL_INTERVAL, REPLACED,
+            RowChange, RowKind, TRUNCATED, WithheldChanges,
         },
     },
+    schema::TableName,
 };
 
-/// The log has no DDL, so the catalog is asked this often whether a table was dropped or replaced.
+/// The log has no DDL, so the catalog is asked this often which tables have changed or are new.
 const CATALOG_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The id of a table, and then those of its partitions.
-const TREE: &str = "
-    WITH RECURSIVE tree (id, depth) AS (
-      SELECT to_regclass($1)::oid, 0
-      UNION ALL SELECT inhrelid, depth + 1 FROM pg_catalog.pg_inherits JOIN tree ON inhparent = id)
-    SELECT id FROM tree ORDER BY depth, id";
 
 /// A transaction holds the lock on its id until queries see it.
 const RUNNING: &str =
@@ -56,28 +50,21 @@ pub struct PostgresLog {
     publication: String,
     position: LogPosition,
     /// The open transaction's time and id, with any kind.
-    transaction: Option<Change>,
+    transaction: Option<RowChange>,
     /// The table of the latest `Relation` message, until a change follows.
     last_relation: Option<u32>,
     mark: u64,
     catalog_checked: Instant,
     /// The tables that were replaced, which is reported once.
     replaced: Vec<usize>,
+    held_bytes: Option<u64>,
 }
 
 impl PostgresLog {
     pub async fn open(session: Session, request: OpenLog<'_>) -> DriverResult<Self> {
         let OpenLog { tables: captured, restored, settings, confirmed } = request;
         let version = slot::check_server(&session).await?;
-        let url = &session.server.url;
-        let mut replication =
-            ReplicationConnection::open(url, settings.timeout).await.map_err(|error| match error.kind {
-                ErrorKind::Denied | ErrorKind::Login => refusal(format!(
-                    "{error}: ask the administrator for `ALTER ROLE {} REPLICATION`",
-                    Postgres.quote(url.user.as_deref().unwrap_or_default())
-                )),
-                _ => error,
-            })?;
+        let mut replication = slot::connect(&session, settings.timeout).await?;
         let server = replication.command("IDENTIFY_SYSTEM").await?;
         if restored.is_some_and(|at| at.server != server) {
             return Err(refusal(
@@ -93,7 +80,8 @@ impl PostgresLog {
             let current = definition(&session, &table.select.table.sql).await?;
             let published = PublishedTable::open(&session, table, current.oid).await?;
             if let Some(stored) = restored.and_then(|at| at.tables.get(&table.id))
-                && let Some(what) = loss(&session, &settings.publication, stored, &current).await?
+                && let Some(what) =
+                    loss(&session, &settings.publication, &table.select, stored, &current).await?
             {
                 let found = table.policy.found(format!("{} {what}", table.select.table.sql));
                 found.map_err(|error| refusal(error.to_string()))?;
@@ -117,6 +105,7 @@ impl PostgresLog {
             Postgres.quote(&settings.publication).replace('\'', "''")
         );
         Ok(Self {
+            held_bytes: slot::held_bytes(&session, &name).await?,
             stream: replication.start(&start, confirmed).await?,
             session,
             tables,
@@ -134,7 +123,7 @@ impl PostgresLog {
         match message {
             PluginMessage::Begin { commit_time_us, transaction } => {
                 let time_ms = (commit_time_us + EPOCH_US) / 1_000;
-                self.transaction = Some(Change { kind: RowKind::Insert, time_ms, transaction });
+                self.transaction = Some(RowChange { kind: RowKind::Insert, time_ms, transaction });
             }
             PluginMessage::Commit { end_lsn } => {
                 self.transaction = None;
@@ -147,14 +136,18 @@ impl PostgresLog {
                 {
                     table.set_partition(oid, has_full_identity);
                 }
-                for table in self.tables.iter_mut().filter(|table| table.oid == oid) {
-                    table.set_columns(&self.session, &columns).await?;
+                for number in 0..self.tables.len() {
+                    if self.tables[number].oid == oid {
+                        self.tables[number].set_columns(&self.session, &columns).await?;
+                        changes.altered.push(number);
+                        self.check_table(number, changes).await?;
+                    }
                 }
             }
             PluginMessage::Change { oid, is_insert, old, mut new } => {
                 self.last_relation = None;
                 for (new, old) in new.iter_mut().flatten().zip(old.iter().flat_map(|old| &old.cells)) {
-                    if *new == Cell::Unchanged && *old != Cell::Null {
+                    if *new == ColumnValue::Unchanged && *old != ColumnValue::Null {
                         *new = old.clone();
                     }
                 }
@@ -178,7 +171,7 @@ impl PostgresLog {
         number: usize,
         is_insert: bool,
         old: Option<&OldRow>,
-        new: Option<&mut [Cell]>,
+        new: Option<&mut [ColumnValue]>,
         changes: &mut ChangeBuffer,
     ) -> DriverResult<()> {
         let table = &mut self.tables[number];
@@ -194,33 +187,43 @@ impl PostgresLog {
             && !(table.is_upsert && new.as_deref().is_some_and(|new| table.has_same_key(&old.cells, new)))
         {
             let kind = if new.is_some() { RowKind::UpdateBefore } else { RowKind::Delete };
-            changes.record(number, Change { kind, ..change }, table.push(&old.cells)?);
+            changes.record(number, RowChange { kind, ..change }, table.push(&old.cells)?);
         }
         if let Some(new) = new {
-            if new.contains(&Cell::Unchanged) {
+            if new.contains(&ColumnValue::Unchanged) {
                 // Until then, a query does not find a row whose key has changed.
                 await_end(&self.session, vec![change.transaction.to_string()]).await?;
                 table.fetch_unchanged(&self.session, new).await?;
             }
             let kind = if is_insert { RowKind::Insert } else { RowKind::UpdateAfter };
-            changes.record(number, Change { kind, ..change }, table.push(new)?);
+            changes.record(number, RowChange { kind, ..change }, table.push(new)?);
         }
         Ok(())
     }
 
     async fn check_catalog(&mut self, changes: &mut ChangeBuffer) -> DriverResult<()> {
+        for number in 0..self.tables.len() {
+            self.check_table(number, changes).await?;
+        }
+        let names = self.session.rows(Postgres.find_logged_tables()).await?;
+        changes.created.extend(names.into_iter().filter_map(TableName::of_row));
+        self.held_bytes = slot::held_bytes(&self.session, &self.position.name).await?;
         self.catalog_checked = Instant::now();
-        for (number, table) in self.tables.iter().enumerate() {
-            let Some(known) = self.position.tables.get(&table.id) else { continue };
-            let current = definition(&self.session, &table.select.table.sql).await?;
-            let loss = loss(&self.session, &self.publication, known, &current).await?;
-            if let Some(what) = loss.filter(|_| !self.replaced.contains(&number)) {
-                changes.losses.push((number, what.to_owned()));
-                self.replaced.extend((what == REPLACED).then_some(number));
-            }
-            if current.partitions != known.partitions && current.oid == known.oid {
-                Arc::make_mut(&mut self.position.tables).insert(table.id.clone(), current);
-            }
+        Ok(())
+    }
+
+    async fn check_table(&mut self, number: usize, changes: &mut ChangeBuffer) -> DriverResult<()> {
+        let table = &self.tables[number];
+        let Some(known) = self.position.tables.get(&table.id) else { return Ok(()) };
+        let current = definition(&self.session, &table.select.table.sql).await?;
+        let loss = loss(&self.session, &self.publication, &table.select, known, &current).await?;
+        if let Some(what) = loss.filter(|_| !self.replaced.contains(&number)) {
+            changes.losses.push((number, what.to_owned()));
+            self.replaced.extend((what == REPLACED).then_some(number));
+        }
+        if current != *known && current.oid == known.oid {
+            changes.altered.push(number);
+            Arc::make_mut(&mut self.position.tables).insert(table.id.clone(), current);
         }
         Ok(())
     }
@@ -262,7 +265,7 @@ impl ChangeLog for PostgresLog {
         self.position.offset >= self.mark
     }
 
-    async fn await_visible(&mut self, withheld: Withheld) -> DriverResult<()> {
+    async fn await_visible(&mut self, withheld: WithheldChanges) -> DriverResult<()> {
         await_end(&self.session, withheld.transactions.iter().map(u32::to_string).collect()).await
     }
 
@@ -271,7 +274,7 @@ impl ChangeLog for PostgresLog {
         let sql = scan::query(select)?;
         let mut rows =
             pin!(session.answer(session.client.query_typed_raw(&sql, Vec::<(i32, Type)>::new())).await?);
-        let mut decoder = Decoder::new(&select.schema, false)?;
+        let mut decoder = Decoder::new(&select.schema, select.is_copy)?;
         let mut is_cut = false;
         while let Some(row) = session.answer(rows.try_next()).await? {
             is_cut = decoder.is_full(usize::MAX);
@@ -289,36 +292,10 @@ impl ChangeLog for PostgresLog {
     async fn query(&mut self, sql: &str) -> DriverResult<Vec<Vec<Option<String>>>> {
         self.session.rows(sql).await
     }
-}
 
-/// Returns the ids of the table that has this name now, and of its partitions.
-async fn definition(session: &Session, table: &str) -> DriverResult<TableDefinition> {
-    let rows = session.rows(&TREE.replace("$1", &string(table))).await?;
-    let mut ids = rows.into_iter().flatten().flatten().filter_map(|id| id.parse().ok());
-    Ok(TableDefinition {
-        oid: ids.next().unwrap_or(0),
-        partitions: ids.collect(),
-        ..TableDefinition::default()
-    })
-}
-
-/// Says what has happened to a table between two looks at the catalog, if the log lacks rows for it.
-async fn loss(
-    session: &Session,
-    publication: &str,
-    known: &TableDefinition,
-    current: &TableDefinition,
-) -> DriverResult<Option<&'static str>> {
-    let sql = format!(
-        "SELECT 1 FROM pg_catalog.pg_publication_tables WHERE pubname = {} \
-         AND to_regclass(format('%I.%I', schemaname, tablename))::oid = {}",
-        string(publication),
-        known.oid
-    );
-    if known.oid != current.oid || session.text(&sql).await?.is_none() {
-        return Ok(Some(REPLACED));
+    fn held_bytes(&self) -> Option<u64> {
+        self.held_bytes
     }
-    Ok(known.partitions.iter().any(|id| !current.partitions.contains(id)).then_some(TRUNCATED))
 }
 
 /// Waits until none of the transactions with these ids is running.

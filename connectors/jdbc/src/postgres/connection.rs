@@ -15,7 +15,7 @@ use super::{
     client::{Server, Session},
     describe,
     dialect::Postgres,
-    lookup, scan, write,
+    lookup, scan, slot, write,
 };
 use crate::{
     dialect::Dialect as _,
@@ -111,6 +111,14 @@ impl Connection for Session {
 
     async fn open_log(self: Box<Self>, request: OpenLog<'_>) -> DriverResult<Box<dyn ChangeLog>> {
         Ok(Box::new(PostgresLog::open(*self, request).await?))
+    }
+
+    async fn check_log(self: Box<Self>, request: OpenLog<'_>) -> DriverResult<()> {
+        slot::check_rights(&self, request.tables, request.settings).await
+    }
+
+    async fn drop_slot(&self, name: &str, server: Option<&str>) -> DriverResult<bool> {
+        slot::remove(self, name, server).await
     }
 
     async fn insert(&self, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {

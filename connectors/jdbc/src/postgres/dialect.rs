@@ -53,6 +53,10 @@ impl Dialect for Postgres {
         types::created(declared)
     }
 
+    fn alter_type(&self, column: &str, stored: &str) -> String {
+        format!("ALTER {column} TYPE {stored}")
+    }
+
     fn condition(&self, column: &Mapped, test: Test<'_>) -> Option<String> {
         condition::of(column, test)
     }

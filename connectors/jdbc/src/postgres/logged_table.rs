@@ -9,7 +9,7 @@ use super::{
     condition::string,
     decode::Decoder,
     dialect::Postgres,
-    pgoutput::{Cell, OldRow},
+    pgoutput::{ColumnValue, OldRow},
     slot::{self, refusal},
     text_values,
     types::qualified_type,
@@ -36,6 +36,7 @@ pub struct PublishedTable {
     pub oid: u32,
     pub select: Select,
     pub is_upsert: bool,
+    is_synced: bool,
     pub decoder: Decoder,
     /// The columns of the primary key, with their collations.
     key: Vec<Column>,
@@ -81,7 +82,8 @@ impl PublishedTable {
             oid,
             select: table.select.clone(),
             is_upsert: table.is_upsert,
-            decoder: Decoder::new(&table.select.schema, false)?,
+            is_synced: table.is_synced,
+            decoder: Decoder::new(&table.select.schema, table.select.is_copy)?,
             key,
             logged: Vec::new(),
             positions: Vec::new(),
@@ -94,6 +96,10 @@ impl PublishedTable {
     pub async fn set_columns(&mut self, session: &Session, logged: &[String]) -> DriverResult<()> {
         self.logged = logged.to_vec();
         self.positions = self.select.columns.iter().map(|mapped| self.position(&mapped.column)).collect();
+        // The job is planned again without a dropped column, and reads a new one from the table.
+        if self.is_synced {
+            return Ok(());
+        }
         for (mapped, _) in self.select.columns.iter().zip(&self.positions).filter(|(_, at)| at.is_none()) {
             let table = &self.select.table.sql;
             let name = &mapped.column.name;
@@ -131,23 +137,28 @@ impl PublishedTable {
         }
         let is_key = |name: &String| self.key.iter().any(|column| column.name == *name);
         self.partitions.values().all(|is_full| *is_full)
-            || self.logged.iter().zip(&old.cells).any(|(name, cell)| *cell != Cell::Null && !is_key(name))
+            || self
+                .logged
+                .iter()
+                .zip(&old.cells)
+                .any(|(name, cell)| *cell != ColumnValue::Null && !is_key(name))
     }
 
-    pub fn has_same_key(&self, old: &[Cell], new: &[Cell]) -> bool {
+    pub fn has_same_key(&self, old: &[ColumnValue], new: &[ColumnValue]) -> bool {
         self.key.iter().filter_map(|column| self.position(column)).all(|at| old.get(at) == new.get(at))
     }
 
     /// Fetches the large values that an update has left out, as they are now. If they or the row have changed
     /// since, a later change of the log says so.
-    pub async fn fetch_unchanged(&self, session: &Session, row: &mut [Cell]) -> DriverResult<()> {
-        let missing = self.positions.iter().flatten().filter(|at| row.get(**at) == Some(&Cell::Unchanged));
+    pub async fn fetch_unchanged(&self, session: &Session, row: &mut [ColumnValue]) -> DriverResult<()> {
+        let missing =
+            self.positions.iter().flatten().filter(|at| row.get(**at) == Some(&ColumnValue::Unchanged));
         let missing = Vec::from_iter(missing.copied());
         if missing.is_empty() {
             return Ok(());
         }
         let key = self.key.iter().map(|column| match self.position(column).and_then(|at| row.get(at)) {
-            Some(Cell::Text(text)) => String::from_utf8_lossy(text).into_owned(),
+            Some(ColumnValue::Text(text)) => String::from_utf8_lossy(text).into_owned(),
             _ => String::new(),
         });
         let operands = self.key_operands(&key.collect());
@@ -160,20 +171,21 @@ impl PublishedTable {
         );
         let mut values = session.rows(&sql).await?.concat().into_iter();
         for at in missing {
-            row[at] = values.next().flatten().map_or(Cell::Null, |text| Cell::Text(text.into()));
+            row[at] =
+                values.next().flatten().map_or(ColumnValue::Null, |text| ColumnValue::Text(text.into()));
         }
         Ok(())
     }
 
     /// Decodes a row, and returns its size.
-    pub fn push(&mut self, cells: &[Cell]) -> DriverResult<usize> {
+    pub fn push(&mut self, cells: &[ColumnValue]) -> DriverResult<usize> {
         self.row.clear();
         self.row.extend((self.positions.len() as u16).to_be_bytes());
         for (Mapped { field, column, .. }, position) in self.select.columns.iter().zip(&self.positions) {
             let text = match position.and_then(|at| cells.get(at)) {
-                Some(Cell::Text(bytes)) => simdutf8::basic::from_utf8(bytes).ok().map(Some),
-                Some(Cell::Unchanged) => None,
-                Some(Cell::Null) | None => Some(None),
+                Some(ColumnValue::Text(bytes)) => simdutf8::basic::from_utf8(bytes).ok().map(Some),
+                Some(ColumnValue::Unchanged) => None,
+                Some(ColumnValue::Null) | None => Some(None),
             };
             text.and_then(|text| text_values::push(&mut self.row, text, &column.type_name, field.data_type()))
                 .ok_or_else(|| {

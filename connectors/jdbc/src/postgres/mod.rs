@@ -19,6 +19,7 @@ mod replication;
 mod slot;
 mod pgoutput;
 mod logged_table;
+mod table_changes;
 mod change_log;
 mod connection;
 

@@ -26,7 +26,7 @@ pub enum PluginMessage {
         oid: u32,
         is_insert: bool,
         old: Option<OldRow>,
-        new: Option<Vec<Cell>>,
+        new: Option<Vec<ColumnValue>>,
     },
     Truncate {
         oids: Vec<u32>,
@@ -38,12 +38,12 @@ pub enum PluginMessage {
 pub struct OldRow {
     /// If not, only the columns of the replica identity are set.
     pub is_whole: bool,
-    pub cells: Vec<Cell>,
+    pub cells: Vec<ColumnValue>,
 }
 
 /// One value of a row.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Cell {
+pub enum ColumnValue {
     Null,
     /// A large value, stored out of line, that an update has not changed.
     Unchanged,
@@ -98,14 +98,14 @@ fn relation(mut body: Bytes) -> DriverResult<PluginMessage> {
     Ok(PluginMessage::Relation { oid, has_full_identity, columns })
 }
 
-fn cells(body: &mut Bytes) -> DriverResult<Vec<Cell>> {
+fn cells(body: &mut Bytes) -> DriverResult<Vec<ColumnValue>> {
     let count = body.try_get_u16()?;
     let cell = |_| match body.try_get_u8()? {
-        b'n' => Ok(Cell::Null),
-        b'u' => Ok(Cell::Unchanged),
+        b'n' => Ok(ColumnValue::Null),
+        b'u' => Ok(ColumnValue::Unchanged),
         _ => {
             let length = body.try_get_u32()? as usize;
-            take(body, length).map(Cell::Text)
+            take(body, length).map(ColumnValue::Text)
         }
     };
     (0..count).map(cell).collect()

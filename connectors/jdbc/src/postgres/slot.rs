@@ -1,5 +1,7 @@
 //! Checks that a server and its tables allow logical replication, and sets up the publication and the slot.
 
+use std::time::Duration;
+
 use tokio::time::{Instant, sleep};
 
 use super::{client::Session, condition::string, dialect::Postgres, replication::ReplicationConnection};
@@ -13,6 +15,9 @@ use crate::{
 
 /// The first version that can publish the changes of partitions as those of their table.
 const PARTITION_ROOT_VERSION: u32 = 130_000;
+
+/// How long the connection of a job that has ended may take to leave its slot.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The table and its partitions that hold rows, each with its replica identity.
 const IDENTITIES: &str = "
@@ -45,6 +50,47 @@ pub async fn check_server(session: &Session) -> DriverResult<u32> {
     }
 }
 
+/// Logs in for replication.
+pub async fn connect(session: &Session, limit: Duration) -> DriverResult<ReplicationConnection> {
+    let url = &session.server.url;
+    ReplicationConnection::open(url, limit).await.map_err(|error| match error.kind {
+        ErrorKind::Denied | ErrorKind::Login => refusal(format!(
+            "{error}: ask the administrator for `ALTER ROLE {} REPLICATION`",
+            Postgres.quote(url.user.as_deref().unwrap_or_default())
+        )),
+        _ => error,
+    })
+}
+
+/// Checks what a job needs to publish these tables and to create its slot, without doing either.
+pub async fn check_rights(
+    session: &Session,
+    tables: &[CapturedTable],
+    settings: &LogSettings,
+) -> DriverResult<()> {
+    let version = check_server(session).await?;
+    connect(session, settings.timeout).await?;
+    for table in tables {
+        check_identity(session, table).await?;
+    }
+    session.run("BEGIN").await?;
+    let published = publish(session, &settings.publication, tables, version).await;
+    session.run("ROLLBACK").await?;
+    published?;
+    let sql = format!(
+        "SELECT count(*) < current_setting('max_replication_slots')::int OR bool_or(slot_name = {}) \
+         FROM pg_catalog.pg_replication_slots",
+        string(settings.slot.as_deref().unwrap_or_default())
+    );
+    match session.text(&sql).await?.as_deref() {
+        Some("t") => Ok(()),
+        _ => Err(refusal(
+            "all replication slots are taken: ask the administrator to raise `max_replication_slots`"
+                .to_owned(),
+        )),
+    }
+}
+
 /// Checks that the log will have the old rows that the table needs. Publishing a table without them would also
 /// make the server refuse its owner's updates.
 pub async fn check_identity(session: &Session, table: &CapturedTable) -> DriverResult<()> {
@@ -59,7 +105,8 @@ pub async fn check_identity(session: &Session, table: &CapturedTable) -> DriverR
         if identity != "f"
             && !(table.is_upsert && identity == "d" && !has_deferrable_key(session, sql).await?)
         {
-            let other = if table.is_upsert { "" } else { ", or set `changelog-mode` to `upsert`" };
+            let other =
+                if table.is_upsert || table.is_synced { "" } else { ", or set `changelog-mode` to `upsert`" };
             return Err(refusal(format!(
                 "the log lacks the old rows of {name}: ask its owner for `ALTER TABLE {name} REPLICA IDENTITY \
                  FULL`{other}"
@@ -114,8 +161,12 @@ async fn ensure(session: &Session, find: &str, statement: &str) -> DriverResult<
         Some(_) => Ok(()),
         None => session.run(statement).await.map(drop),
     };
-    // Another job may have run the same statement.
-    match (session.text(find).await?.as_deref(), outcome) {
+    // Another job may have run the same statement. Within a transaction, no query follows an error.
+    let found = match session.text(find).await {
+        Err(_) if outcome.is_err() => None,
+        found => found?,
+    };
+    match (found.as_deref(), outcome) {
         (Some("t"), _) => Ok(()),
         (None, Err(error)) if error.kind == ErrorKind::Denied => Err(refusal(format!(
             "{error}: ask the administrator to run `{statement}`, or name a publication in `debezium.publication.name`"
@@ -146,7 +197,13 @@ pub async fn prepare(
     let name =
         restored.map(|at| &at.name).or(settings.slot.as_ref()).unwrap_or(&settings.default_slot).clone();
     let quoted = Postgres.quote(&name);
-    let found = free_slot(session, &name, settings, restored.is_some()).await?;
+    // The job's last attempt may still hold a slot that is its own.
+    let kind = if restored.is_some() || settings.slot.is_none() {
+        ErrorKind::Transient
+    } else {
+        ErrorKind::Permanent
+    };
+    let found = free_slot(session, &name, settings.timeout, kind).await?;
     if let Some(slot) = found.as_ref().filter(|slot| slot.plugin != "pgoutput" || !slot.is_own_database) {
         return Err(refusal(format!(
             "the replication slot `{name}` is for another database, or has the plugin `{}` and not `pgoutput`: give \
@@ -202,17 +259,37 @@ pub async fn prepare(
     Ok((name, lsn(&created.unwrap_or_default())))
 }
 
-/// Waits until no connection uses the slot, as that of the job's last attempt may.
+/// Drops a slot of the session's database. With `server`, it does so only in that cluster. Returns whether it has.
+pub async fn remove(session: &Session, name: &str, server: Option<&str>) -> DriverResult<bool> {
+    let mut replication = connect(session, RELEASE_TIMEOUT).await?;
+    let own = replication.command("IDENTIFY_SYSTEM").await?;
+    if server.is_some_and(|server| server != own) {
+        return Ok(false);
+    }
+    let found = free_slot(session, name, RELEASE_TIMEOUT, ErrorKind::Permanent).await?;
+    if !found.is_some_and(|slot| slot.is_own_database) {
+        return Ok(false);
+    }
+    replication.command(&format!("DROP_REPLICATION_SLOT {}", Postgres.quote(name))).await.map(|_| true)
+}
+
+/// Returns the size of the log that the server keeps for a slot.
+pub async fn held_bytes(session: &Session, name: &str) -> DriverResult<Option<u64>> {
+    let bytes = session.text(&find_slot("pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)", name)).await?;
+    Ok(bytes.and_then(|bytes| bytes.parse().ok()))
+}
+
+/// Waits until no connection uses the slot, or fails with `kind`.
 async fn free_slot(
     session: &Session,
     name: &str,
-    settings: &LogSettings,
-    is_restored: bool,
+    limit: Duration,
+    kind: ErrorKind,
 ) -> DriverResult<Option<SlotStatus>> {
     // Versions before 13 have no `wal_status`.
     let columns =
         "active_pid, plugin, database = current_database(), to_json(s) ->> 'wal_status', confirmed_flush_lsn";
-    let deadline = Instant::now() + settings.timeout;
+    let deadline = Instant::now() + limit;
     loop {
         let row = session.rows(&find_slot(columns, name)).await?.concat();
         let cell = |position: usize| row.get(position).and_then(Option::as_deref).unwrap_or_default();
@@ -225,11 +302,6 @@ async fn free_slot(
             }));
         }
         if Instant::now() >= deadline {
-            let kind = if is_restored || settings.slot.is_none() {
-                ErrorKind::Transient
-            } else {
-                ErrorKind::Permanent
-            };
             let message = format!(
                 "the replication slot `{name}` is in use by the server's process {}: give each job its own \
                  `slot.name`, or ask the administrator to end that process",

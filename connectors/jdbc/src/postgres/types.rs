@@ -102,6 +102,7 @@ fn decimal(modifier: i32) -> SqlType {
 /// Returns the type that `CREATE TABLE` gives a declared column.
 pub fn created(declared: &SqlType) -> Option<String> {
     Some(match *declared {
+        SqlType::TinyInt => "int2".to_owned(),
         // PostgreSQL takes no greater length.
         SqlType::Char(length @ 1..=10_485_760) | SqlType::Varchar(length @ 1..=10_485_760) => {
             format!("varchar({length})")

@@ -4,7 +4,7 @@
 //! flushes into a `staging` table, and the JobManager's `commit` moves the rows in one transaction.
 
 mod constraints;
-mod create;
+pub mod create;
 mod staging;
 mod reset_keys;
 mod overwrite;

@@ -8,18 +8,16 @@ use std::{
 };
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
-use thalweg::{Client, Execution};
-use thalweg_graph::JobId;
+use thalweg::Client;
 use thalweg_integration::{
     binary::binary,
     expect::{assert_contains, text},
     processes::{Cluster, ClusterConfig},
     random, wait,
 };
-use thalweg_sql::Session;
 use tokio::{task::block_in_place, time::sleep};
 
-use super::{Kind, Server};
+use super::{Kind, Server, submit};
 
 /// The variable `THALWEG_KILLS` sets another number.
 const KILLS: usize = 6;
@@ -34,13 +32,6 @@ struct Drill {
     target: Server,
     cluster: Cluster,
     script: String,
-}
-
-async fn submit(client: &mut Client, statement: &str) -> JobId {
-    match client.execute(&Session::parse(statement).unwrap()[0]).await.unwrap() {
-        Execution::Job { job, .. } => job,
-        _ => panic!("`{statement}` started no job"),
-    }
 }
 
 impl Drill {
@@ -181,7 +172,10 @@ async fn run(kind: Kind) {
 
     // Only the added table gets a snapshot, and its earlier changes are not emitted again.
     drill.source.run("UPDATE added SET balance = 1 WHERE id < 9; DELETE FROM accounts WHERE id > 1000").await;
-    let restore = format!("SET 'execution.state-recovery.path' = '{savepoint}'");
+    let restore = format!(
+        "SET 'execution.state-recovery.path' = '{savepoint}';
+         SET 'execution.checkpointing.externalized-checkpoint-retention' = 'RETAIN_ON_CANCELLATION'"
+    );
     let edited = format!(
         "EXECUTE STATEMENT SET BEGIN INSERT INTO totals SELECT 2, COUNT(*), CAST(SUM(balance) AS BIGINT) FROM added;
          INSERT INTO added_copy SELECT * FROM added; {inserts} END"

@@ -88,6 +88,77 @@ async fn a_detached_partition_fails_the_job() {
 }
 
 #[tokio::test]
+async fn a_partition_that_brings_its_rows_fails_the_job() {
+    let server = Server::shared(Kind::Postgres);
+    for (table, between) in [("months", "COMMIT; BEGIN;"), ("years", "")] {
+        let partition = |number: u32, before: &str, after: &str| {
+            format!(
+                "BEGIN; CREATE TABLE {table}_{number} (id int); ALTER TABLE {table}_{number} REPLICA IDENTITY FULL;
+                 {before} {between} ALTER TABLE {table} ATTACH PARTITION {table}_{number} FOR VALUES IN ({number});
+                 {after} COMMIT"
+            )
+        };
+        let insert = |number: u32| format!("INSERT INTO {table}_{number} VALUES ({number});");
+        server.run(&format!("CREATE TABLE {table} (id int) PARTITION BY LIST (id)")).await;
+        server.run(&partition(1, &insert(1), "")).await;
+        let mut changelog = server.changes("", table, "");
+        changelog.becomes(&[r#"{"id":1}"#]).await;
+        server.run(&partition(2, "", &insert(2))).await;
+        changelog.becomes(&[r#"{"id":1}"#, r#"{"id":2}"#]).await;
+        server.run(&partition(3, &insert(3), "")).await;
+        changelog.fails_with(&[table, "attached partition"]).await;
+    }
+}
+
+#[tokio::test]
+async fn values_that_alter_table_converts_fail_the_job() {
+    for (kind, table, change) in [
+        (Kind::Postgres, "doubled", "ALTER v TYPE int USING v * 2"),
+        (Kind::Postgres, "narrowed", "ALTER v TYPE smallint"),
+        (Kind::Postgres, "renewed", "DROP v, ADD v int DEFAULT 7"),
+        (Kind::MySql, "narrowed", "MODIFY v tinyint"),
+        (Kind::MariaDb, "narrowed", "CHANGE v v float"),
+    ] {
+        let server = Server::shared(kind);
+        let changelog = running(server, table, "").await;
+        server.run(&format!("ALTER TABLE {table} {change}")).await;
+        changelog.fails_with(&[table, "start the job without state"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_renamed_value_of_an_enum_fails_the_job() {
+    let server = Server::shared(Kind::Postgres);
+    server.run("CREATE TYPE humour AS ENUM ('sad')").await;
+    server.create("moods", "id int PRIMARY KEY, v humour").await;
+    let mut changelog = server.changes("", "moods", "");
+    server.run("INSERT INTO moods VALUES (1, 'sad')").await;
+    server.assert_adds_up(&mut changelog, "", "moods").await;
+    server.run("ALTER TYPE humour ADD VALUE 'glad' BEFORE 'sad'").await;
+    server.run("INSERT INTO moods VALUES (2, 'glad')").await;
+    server.assert_adds_up(&mut changelog, "", "moods").await;
+    server.run("ALTER TYPE humour RENAME VALUE 'sad' TO 'calm'").await;
+    changelog.fails_with(&["moods", "renamed value"]).await;
+}
+
+#[tokio::test]
+async fn a_cascade_is_refused_unless_the_server_logs_it() {
+    for server in [Kind::MySql, Kind::MariaDb].map(Server::shared) {
+        server.create("parent", "id int PRIMARY KEY").await;
+        server.run("INSERT INTO parent VALUES (1)").await;
+        let mut changelog = running(server, "child", "").await;
+        server.run("ALTER TABLE child ADD FOREIGN KEY (v) REFERENCES parent (id) ON DELETE CASCADE").await;
+        if server.kind == Kind::MySql {
+            server.run("DELETE FROM parent").await;
+            changelog.becomes(&[]).await;
+        } else {
+            changelog.fails_with(&["foreign key", "on-data-loss"]).await;
+            server.changes("", "child", "").fails_with(&["foreign key", "on-data-loss"]).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_job_may_go_on_after_an_online_schema_change() {
     let server = Server::shared(Kind::MySql);
     let mut changelog = running(server, "online", ", 'on-data-loss' = 'warn'").await;

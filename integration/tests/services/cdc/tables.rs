@@ -116,6 +116,30 @@ async fn a_pattern_reads_several_tables_with_their_metadata() {
 }
 
 #[tokio::test]
+async fn a_job_with_checkpoints_reads_a_new_table_of_postgres() {
+    let server = Server::start(Kind::Postgres);
+    let add = |number: u32| {
+        format!(
+            "BEGIN; CREATE TABLE part_{number} AS SELECT {number} AS id;
+             ALTER TABLE part_{number} REPLICA IDENTITY FULL; COMMIT"
+        )
+    };
+    server.run(&format!("CREATE TABLE merged (id int PRIMARY KEY); {}", add(1))).await;
+    let folder = tempfile::tempdir().unwrap();
+    let _job = Changelog::start(&format!(
+        "SET 'execution.checkpointing.interval' = '200 ms'; SET 'execution.checkpointing.dir' = 'file://{}';
+         {} {} INSERT INTO merged SELECT * FROM t",
+        folder.path().display(),
+        server.captured("t", "", "part_.*", ""),
+        server.scanned("merged", "", "merged", "")
+    ));
+    let has_sum = async |sum: &str| Ok(server.run("SELECT sum(id) FROM merged").await == sum);
+    wait::until("the first table", async || has_sum("1").await).await.unwrap();
+    server.run(&add(2)).await;
+    wait::until("the new table", async || has_sum("3").await).await.unwrap();
+}
+
+#[tokio::test]
 async fn upserts_get_the_large_values_that_an_update_leaves_out() {
     let server = Server::shared(Kind::Postgres);
     server.run("CREATE TABLE toasted (id int PRIMARY KEY, v int, body text)").await;
@@ -192,4 +216,30 @@ async fn tables_share_one_slot_which_ends_with_a_job_without_checkpoints() {
     assert_eq!(server.run(slots).await, "1");
     drop(changelog);
     wait::until("the slot to end", async || Ok(server.run(slots).await == "0")).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_reader_that_is_behind_decodes_rows_with_the_types_of_their_time() {
+    for server in [Kind::MySql, Kind::MariaDb].map(Server::shared) {
+        server.create("behind", "id int PRIMARY KEY, e enum('a','b'), s set('a','b'), n smallint").await;
+        server.run("INSERT INTO behind VALUES (1, 'a', 'a', 1)").await;
+        let columns = "id INT, e STRING, s STRING, n BIGINT";
+        let mut changelog = server.changes(columns, "behind", "");
+        server.assert_adds_up(&mut changelog, columns, "behind").await;
+        let reader = changelog.process.id().unwrap().to_string();
+        let signal = |name: &str| {
+            assert!(std::process::Command::new("kill").args([name, &reader]).status().unwrap().success());
+        };
+        signal("-STOP");
+        server
+            .run(
+                "ALTER TABLE behind MODIFY e enum('b','a'), MODIFY s set('b','a'), MODIFY n int;
+                 INSERT INTO behind VALUES (2, 'a', 'a', -1); UPDATE behind SET n = 2 WHERE id = 2;
+                 ALTER TABLE behind MODIFY e enum('a','c','b'), MODIFY s set('a','c','b'), MODIFY n int unsigned",
+            )
+            .await;
+        signal("-CONT");
+        changelog.becomes(&[r#"{"id":1,"e":"a","s":"a","n":1}"#, r#"{"id":2,"e":"a","s":"a","n":-1}"#]).await;
+        server.assert_adds_up(&mut changelog, columns, "behind").await;
+    }
 }

@@ -97,6 +97,8 @@ pub enum Effect {
     RemoveCheckpoint(JobId, String, Vec<String>),
     /// Delete the checkpoint directory at this URL.
     RemoveCheckpoints(JobId, String),
+    /// Plan the job again for its source's new schema. Call [`Cluster::replan_failed`] if that fails.
+    Replan(JobId),
     /// Register a query with the result store, so that clients can wait for its rows.
     ExpectResult(JobId),
     /// Like `ExpectResult`, for a query whose rows are read while it runs.

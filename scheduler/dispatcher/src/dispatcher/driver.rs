@@ -325,6 +325,7 @@ impl Driver {
                 rescale::propose_graph(self, *graph, stored.as_deref(), reply, now)
             }
             Input::RescaleFailed(job, error) => self.cluster.rescale_failed(job, &error, now),
+            Input::ReplanFailed(job, error) => self.cluster.replan_failed(job, &error, now),
             // The next leader resumes the job's script.
             Input::EndUnplanned(..) | Input::EndDecided(..) if !self.cluster.leads() => {}
             Input::EndDecided(job, holds) => self.cluster.end_decided(job, holds, now),

@@ -48,7 +48,7 @@ pub enum Input {
     },
     /// The answer to `Effect::Look`.
     Looked(LookId, ProbeResult),
-    /// A job was replanned for a new parallelism.
+    /// A job was replanned for a new parallelism or schema.
     Replanned {
         graph: Box<JobGraph>,
         /// The job's present graph, if it is in the graph store.
@@ -57,6 +57,8 @@ pub enum Input {
     },
     /// `Effect::Rescale` has failed.
     RescaleFailed(JobId, Error),
+    /// `Effect::Replan` has failed.
+    ReplanFailed(JobId, Error),
     /// A script's job ends without ever having run.
     EndUnplanned(JobId, JobEnd),
     /// Finishes the job of an `IF` with its result, or with `false` that of a statement which an `IF` leaves out.

@@ -1,16 +1,16 @@
-//! Rescales a running streaming job. Its statement is replanned in a background task, and the new graph is
-//! proposed to the quorum. `job_master/rescale.rs` then replaces the tasks.
+//! Gives a running streaming job a new parallelism or schema. Its statement is replanned in a background task, and
+//! the new graph is proposed to the quorum. `job_master/rescale.rs` then replaces the tasks.
 
 use std::sync::Arc;
 
-use thalweg_graph::{JobGraph, JobId, SqlError, sql_error::SqlErrorCode};
+use thalweg_graph::{JobGraph, JobId, Options, SqlError, sql_error::SqlErrorCode};
 use thalweg_scheduler_core::{
     catalogs::Author,
     clock::Timestamp,
     planner::{Planner, StatementOutcome},
 };
 use thalweg_scheduler_quorum::quorum::{AcceptedScript, ProposalError};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, mpsc::WeakSender, oneshot};
 
 use super::{
     DispatcherHandle, Error,
@@ -22,11 +22,35 @@ use super::{
 
 /// Starts replanning the job, unless it already has this parallelism.
 pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<()>) {
-    let mut accepted = match driver.cluster.rescalable(job, parallelism) {
-        Ok(Some(accepted)) => accepted,
-        Ok(None) => return drop(reply.send(Ok(()))),
-        Err(error) => return drop(reply.send(Err(error))),
-    };
+    match driver.cluster.rescalable(job, parallelism) {
+        Ok(Some(accepted)) => replan_script(driver, job, parallelism, accepted, reply),
+        Ok(None) => drop(reply.send(Ok(()))),
+        Err(error) => drop(reply.send(Err(error))),
+    }
+}
+
+/// Starts replanning a job whose source's schema has changed, and reports a failure to its master.
+pub(super) fn start_for_schema(driver: &Driver, job: JobId) {
+    let Ok((graph, parallelism, accepted)) = driver.cluster.replannable(job) else { return };
+    let reply = reporting(driver, move |error| Input::ReplanFailed(job, error));
+    if let Some(mut accepted) = accepted {
+        graph.pass_on_state(&mut accepted.script.options);
+        return replan_script(driver, job, parallelism, accepted, reply);
+    }
+    let mut options = Options::default();
+    graph.pass_on_state(&mut options);
+    let planner = driver.planner.clone();
+    let planning = async move { planner.replan(job, options).await };
+    tokio::spawn(send_graph(planning, None, driver.inbox.clone(), reply));
+}
+
+fn replan_script(
+    driver: &Driver,
+    job: JobId,
+    parallelism: u32,
+    mut accepted: AcceptedScript,
+    reply: Reply<()>,
+) {
     let Some(runner) = script::runner(driver) else { return drop(reply.send(Err(Error::Stopped))) };
     let replanner = Replanner {
         dispatcher: runner.dispatcher.for_script(&accepted.script.options),
@@ -52,33 +76,47 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
         if let Err(error) = replanner.dispatcher.readmit_script(&mut accepted.script.options).await {
             return drop(reply.send(Err(error)));
         }
-        let planned = tokio::spawn(replanner.plan(accepted)).await;
-        let planned = planned.unwrap_or_else(|error| {
-            Err(SqlError::new(SqlErrorCode::Internal, format!("the job could not be planned: {error}")))
-        });
-        match (planned, inbox.upgrade()) {
-            (Ok(graph), Some(inbox)) => {
-                let graph = Box::new(graph);
-                drop(inbox.send(Input::Replanned { graph, stored, reply }).await);
-            }
-            (Ok(_), None) => drop(reply.send(Err(Error::Stopped))),
-            (Err(error), _) => drop(reply.send(Err(error.into()))),
-        }
+        send_graph(replanner.plan(accepted), stored, inbox, reply).await;
     });
+}
+
+/// Plans in a task of its own, so that a panic becomes an error, and hands the graph to the driver.
+async fn send_graph(
+    planning: impl Future<Output = Result<JobGraph, SqlError>> + Send + 'static,
+    stored: Option<Arc<JobGraph>>,
+    inbox: WeakSender<Input>,
+    reply: Reply<()>,
+) {
+    let planned = tokio::spawn(planning).await.unwrap_or_else(|error| {
+        Err(SqlError::new(SqlErrorCode::Internal, format!("the job could not be planned: {error}")))
+    });
+    match (planned, inbox.upgrade()) {
+        (Ok(graph), Some(inbox)) => {
+            let graph = Box::new(graph);
+            drop(inbox.send(Input::Replanned { graph, stored, reply }).await);
+        }
+        (Ok(_), None) => drop(reply.send(Err(Error::Stopped))),
+        (Err(error), _) => drop(reply.send(Err(error.into()))),
+    }
 }
 
 /// Like [`start`], but reports a failure to the job's autoscaler.
 pub(super) fn start_for_autoscaler(driver: &Driver, job: JobId, parallelism: u32) {
+    start(driver, job, parallelism, reporting(driver, move |error| Input::RescaleFailed(job, error)));
+}
+
+/// Returns a reply whose error becomes an input of the driver.
+fn reporting(driver: &Driver, input: impl FnOnce(Error) -> Input + Send + 'static) -> Reply<()> {
     let (reply, outcome) = oneshot::channel();
-    start(driver, job, parallelism, reply);
     let inbox = driver.inbox.clone();
     tokio::spawn(async move {
         if let Ok(Err(error)) = outcome.await
             && let Some(inbox) = inbox.upgrade()
         {
-            drop(inbox.send(Input::RescaleFailed(job, error)).await);
+            drop(inbox.send(input(error)).await);
         }
     });
+    reply
 }
 
 /// Proposes that the job switch to the replanned graph.

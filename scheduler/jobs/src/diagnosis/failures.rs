@@ -44,6 +44,10 @@ pub(super) fn restart(facts: &Facts) -> Option<Finding> {
         }
         _ => return None,
     };
+    if record.failure.is_schema_change() {
+        let cause = format!("The job follows its database's schema: {}.", clause(&record.failure.message));
+        return Some(Finding::note(code, cause));
+    }
     let cause = format!("{what} ({} so far): {}.", count(job.restarts.max(1), "restart"), describe(record));
     Some(Finding::warning(code, cause).advise(remedy(job.summary.job, &record.failure)))
 }

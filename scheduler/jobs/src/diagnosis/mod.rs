@@ -13,6 +13,7 @@ mod slow;
 mod late;
 mod state;
 mod scaling;
+mod change_log;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -53,11 +54,11 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
         findings.extend(late::watermarks(facts));
     }
     findings.extend(late::dropped_rows(facts));
-    let scaling = scaling::autoscaler(facts);
-    if findings.is_empty() && scaling.iter().all(|finding| finding.level == Level::Note) {
+    let progress = [change_log::readers(facts), scaling::autoscaler(facts)].concat();
+    if findings.is_empty() && progress.iter().all(|finding| finding.level == Level::Note) {
         findings.push(state::healthy(facts));
     }
-    findings.extend(scaling);
+    findings.extend(progress);
     let summary = &facts.job.summary;
     Diagnosis {
         job: summary.job,

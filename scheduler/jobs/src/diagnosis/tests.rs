@@ -143,6 +143,18 @@ fn a_checkpoint_that_a_restart_aborted_is_not_blamed() {
 }
 
 #[test]
+fn a_schema_change_is_no_failure_to_act_on() {
+    let mut facts = stream(vec![vertex("all", &[], vec![task(0.0, 0.0)])]);
+    let mut record = ended_job(1).details.failures[0].clone();
+    record.failure.kind = thalweg_graph::FailureKind::Io;
+    record.failure.message = format!("table `t` is new, so {}", thalweg_graph::change_log::SCHEMA_CHANGED);
+    Arc::make_mut(&mut facts.job).failures = vec![record];
+    let finding = super::failures::restart(&facts).unwrap();
+    assert!(finding.cause.starts_with("The job follows its database's schema"), "{}", finding.cause);
+    assert_eq!(finding.advice, None);
+}
+
+#[test]
 fn an_old_failure_explains_nothing() {
     let mut facts = stream(vec![vertex("all", &[], vec![task(0.0, 0.0)])]);
     Arc::make_mut(&mut facts.job).failures.clone_from(&ended_job(1).details.failures);
@@ -163,5 +175,27 @@ fn only_a_panic_outside_of_user_code_is_called_a_bug() {
             (JobStatus::Failed, Some(Failure::new(FailureKind::Panic, message)));
         let findings = diagnose(&Facts::of_ended(Arc::new(job))).findings;
         assert!(findings[0].advice.as_deref().is_some_and(|given| given.starts_with(advice)), "{message}");
+    }
+}
+
+#[test]
+fn a_reader_that_is_far_behind_its_log_is_not_healthy() {
+    let with = |lag_ms: i64| {
+        let mut facts = stream(vec![vertex("log", &[], vec![task(0.0, 0.0)])]);
+        facts.now = Timestamp(1_000_000);
+        facts.vertices[0].tasks[0].metrics.change_log = Some(thalweg_graph::change_log::ChangeLogMetrics {
+            tables: 3,
+            tables_in_snapshot: 2,
+            snapshot_rows: 7,
+            read_through_ms: Some(1_000_000 - lag_ms),
+            held_bytes: Some(5 << 20),
+        });
+        facts
+    };
+    assert_eq!(found(&with(59_000)), ["healthy", "change-log at log"]);
+    let findings = diagnose(&with(61_000)).findings;
+    assert_eq!(findings[0].level, Level::Warning);
+    for part in ["2 of 3 tables left", "7 rows", "61 s behind", "5 MiB"] {
+        assert!(findings[0].cause.contains(part), "{}", findings[0].cause);
     }
 }

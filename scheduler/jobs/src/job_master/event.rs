@@ -71,7 +71,7 @@ pub enum Event {
     LeaseExpired,
     /// The quorum recorded this generation, so its attempts may be deployed.
     RestartNoted(u32),
-    /// The quorum replaced the job's graph with one of a different parallelism.
+    /// The quorum replaced the job's graph with one of a different parallelism or schema.
     Rescaled {
         graph: Arc<JobGraph>,
         /// Set if `graph` is only a topology.
@@ -79,6 +79,8 @@ pub enum Event {
         /// The attempt number of the new graph's first tasks.
         generation: u32,
     },
+    /// [`Action::Replan`] has failed.
+    ReplanFailed(Failure),
     /// The result of [`Action::LoadGraph`].
     GraphLoaded {
         stored: StoredGraph,
@@ -161,6 +163,8 @@ pub enum Action {
         slots: Vec<AllocationId>,
         width: u32,
     },
+    /// Plan the job's statement again. Answered by `Rescaled` or `ReplanFailed`.
+    Replan,
     /// Cancel the region's pending slot request.
     CancelRequest(RegionId),
     ReleaseSlot(AllocationId),

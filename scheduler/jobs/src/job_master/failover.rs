@@ -34,6 +34,9 @@ impl JobMaster {
         if self.stage != Stage::Executing {
             return self.end_if_stopped(now);
         }
+        if self.is_schema_change(&failure) {
+            return self.replan(failure, now);
+        }
         if failure.kind == FailureKind::StateLost {
             // All regions restart, because the whole job must restore from the same checkpoint.
             let regions = self.regions.ids().collect();
@@ -79,6 +82,10 @@ impl JobMaster {
     pub(super) fn stray_failed(&mut self, failure: Failure, now: Timestamp) {
         let is_fetch = |failure: &Failure| matches!(failure.kind, FailureKind::FetchFailed { .. });
         match self.stage {
+            Stage::Executing if self.is_schema_change(&failure) => {
+                self.record_failure(&failure, now);
+                self.replan(failure, now);
+            }
             Stage::Executing if failure.kind.is_final() || failure.kind == FailureKind::Panic => {
                 self.record_failure(&failure, now);
                 if let Some(failure) = self.permanent_failure(&failure, now) {

@@ -224,7 +224,7 @@ impl JobMaster {
     pub(super) fn end_decided(&mut self) {
         if self.stage == Stage::Deciding {
             self.stage = Stage::Aborting;
-            self.actions.push(Action::Abort(self.sinks(false)));
+            self.actions.push(Action::Abort([self.sinks(false), self.unneeded_slots()].concat()));
         }
     }
 

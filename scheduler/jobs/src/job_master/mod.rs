@@ -27,6 +27,7 @@ mod preemption;
 mod rates;
 mod region;
 mod rescale;
+mod change_log;
 mod restart_strategy;
 mod resume;
 mod slots;
@@ -210,6 +211,8 @@ pub struct JobMaster {
     failures_dropped: bool,
     restarts: u32,
     last_restart: Timestamp,
+    /// The count of completed checkpoints at the last schema change, and the schema changes with that count.
+    schema_changes: (u64, u32),
     alignment: AlignmentGroups,
     failure: Option<Failure>,
     actions: Vec<Action>,
@@ -267,6 +270,7 @@ impl JobMaster {
             failures_dropped: false,
             restarts: 0,
             last_restart: now,
+            schema_changes: (0, 0),
             alignment: AlignmentGroups::default(),
             failure: None,
             actions: Vec::new(),
@@ -310,6 +314,7 @@ impl JobMaster {
             Event::Rescaled { graph, stored, generation } => {
                 self.rescaled(graph, stored, generation, now);
             }
+            Event::ReplanFailed(failure) => self.replan_failed(failure, now),
             Event::GraphLoaded { stored, loaded } => self.graph_loaded(stored, loaded, now),
             Event::EndDecided => self.end_decided(),
             Event::Reconciled => {}

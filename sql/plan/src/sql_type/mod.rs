@@ -6,6 +6,7 @@
 mod arrow;
 mod parse;
 mod limits;
+mod widening;
 pub mod result_types;
 
 use std::fmt;

@@ -1,4 +1,5 @@
 //! Plans `CALL catalog.system.procedure(..)`. A call is a batch job, and only its commit changes anything.
+//! `sync_database` is the exception.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     external_catalog::{LOCAL, ParameterType, Procedure},
-    step::PROCEDURES,
+    step::{DROP_SLOT, PROCEDURES, SYNC_DATABASE},
     target::Target,
 };
 
@@ -39,6 +40,11 @@ impl Session {
         job: JobId,
     ) -> Result<Outcome, PlanError> {
         let state = self.state();
+        if let Some((SYNC_DATABASE, parameters)) = step::find(&call.name) {
+            let arguments = self.arguments(call, SYNC_DATABASE, parameters, &state).await?;
+            let planned = Box::pin(self.sync_job(&arguments, text, job)).await;
+            return planned.map_err(|error| at_call(error, call));
+        }
         let root = self.call_root(call, &state).await?;
         let restarts = step::restart_options(&root);
         let mut graph = self.plan(vec![root], text, job, &state, RuntimeMode::Batch).await?;
@@ -54,7 +60,15 @@ impl Session {
         let at = |error: PlanError| error.at(call.name.position);
         if let Some((name, parameters)) = step::find(&call.name) {
             let arguments = self.arguments(call, name, parameters, state).await?;
-            return self.step_root(name, arguments, state).await.map_err(at);
+            return match name {
+                SYNC_DATABASE => {
+                    let message = "`sync_database` has no plan until it has created its tables";
+                    Err(PlanError::new(SqlErrorCode::Unsupported, message))
+                }
+                DROP_SLOT => self.drop_slot_root(&arguments, state).await,
+                _ => self.step_root(name, arguments, state).await,
+            }
+            .map_err(|error| at_call(error, call));
         }
         let (catalog, procedure) = self.procedure(&call.name)?;
         let parameters = [&[(TABLE, ParameterType::Text)], procedure.parameters].concat();
@@ -168,6 +182,12 @@ impl Session {
         let (path, table) = self.catalogs.get_table(&name)?;
         Ok(table.descriptor(&path, &BTreeMap::new()))
     }
+}
+
+/// Replaces a position within the text of an argument.
+fn at_call(mut error: PlanError, call: &Call) -> PlanError {
+    error.sql.position = Some(call.name.position);
+    error
 }
 
 fn one_of(given: &str, known: Vec<&str>) -> String {

@@ -11,6 +11,7 @@ mod read;
 mod ddl;
 mod alter;
 mod table_as;
+mod sync_database;
 mod call;
 
 pub(super) use references::named_tables;

@@ -20,7 +20,7 @@ use crate::{
     catalog::api::{Catalog, CommitStatus, TableVersion},
     options::TableName,
     spec::{
-        metadata::{MAIN, Metadata, NewTable, WRITTEN_VERSION},
+        metadata::{LAST_COLUMN_ID, MAIN, Metadata, NewTable, WRITTEN_VERSION},
         update::MetadataUpdate,
     },
     storage::checked,
@@ -103,14 +103,22 @@ fn table(name: &TableName) -> String {
     format!("{}/tables/{}", namespace(&name.database), escaped(&name.table))
 }
 
-/// Makes the server refuse a commit if the table was replaced, or if a branch or tag has moved.
-fn requirements(base: &Metadata) -> Vec<Value> {
+/// Makes the server refuse a commit if the table was replaced, if a branch or tag has moved, or if the schema that
+/// it changes is no longer the current one.
+fn requirements(base: &Metadata, updates: &[MetadataUpdate]) -> Vec<Value> {
     let mut heads = BTreeMap::from([(MAIN, None)]);
     heads.extend(base.refs.iter().map(|(name, reference)| (name.as_str(), Some(reference.snapshot_id))));
     let unmoved = heads
         .iter()
         .map(|(name, id)| json!({"type": "assert-ref-snapshot-id", "ref": name, "snapshot-id": id}));
-    unmoved.chain([json!({"type": "assert-table-uuid", "uuid": base.table_uuid})]).collect()
+    let mut all =
+        Vec::from_iter(unmoved.chain([json!({"type": "assert-table-uuid", "uuid": base.table_uuid})]));
+    if updates.iter().any(|update| matches!(update, MetadataUpdate::AddSchema { .. })) {
+        let last_id = base.other.get(LAST_COLUMN_ID);
+        all.push(json!({"type": "assert-current-schema-id", "current-schema-id": base.current_schema_id}));
+        all.push(json!({"type": "assert-last-assigned-field-id", "last-assigned-field-id": last_id}));
+    }
+    all
 }
 
 #[async_trait]
@@ -165,7 +173,7 @@ impl Catalog for RestCatalog {
         base: &TableVersion,
         updates: &[MetadataUpdate],
     ) -> Result<CommitStatus> {
-        let body = json!({"requirements": requirements(&base.metadata), "updates": updates});
+        let body = json!({"requirements": requirements(&base.metadata, updates), "updates": updates});
         match self.0.send(Method::POST, &self.0.url(&table(name)).await?, Some(&body)).await {
             Ok(_) => Ok(CommitStatus::Committed),
             Err(error) if error.has_status(StatusCode::CONFLICT) => Ok(CommitStatus::Conflict),

@@ -29,6 +29,7 @@ impl Cluster {
             Action::RequestSpareSlots { slow, avoided } => self.grant_spare_slots(slow, &avoided, now),
             Action::RequestGrowth { slots, width } => self.grow_region(job, slots, width, now),
             Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
+            Action::Replan => self.effects.push(Effect::Replan(job)),
             Action::CancelRequest(region) => self.resources.cancel_request(job, region),
             Action::ReleaseSlot(allocation) => self.resources.release(allocation),
             Action::Deploy { worker, tasks } => self.deployments.entry(worker).or_default().extend(tasks),

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use thalweg_graph::{
-    JobGraph, JobId, JobStatus, options,
+    Failure, FailureKind, JobGraph, JobId, JobStatus, options,
     source::{ReplacedFile, SourceSplits, file_range},
+    sql_error::SqlErrorCode,
 };
-use thalweg_scheduler_core::access::CALLER;
+use thalweg_scheduler_core::{access::CALLER, clock::Timestamp};
+use thalweg_scheduler_jobs::job_master::Event;
 use thalweg_scheduler_quorum::quorum::{AcceptedScript, Command};
 
 use super::{Cluster, autoscaling};
@@ -34,6 +36,21 @@ impl Cluster {
         let mut accepted = accepted.clone();
         graph.pass_on_state(&mut accepted.script.options);
         Ok(Some(accepted))
+    }
+
+    /// Returns the graph of a job whose source's schema has changed, its parallelism, and its script unless it is
+    /// embedded.
+    pub fn replannable(&self, job: JobId) -> Result<(&JobGraph, u32, Option<AcceptedScript>), Error> {
+        let graph = &self.streaming_master(job)?.execution().graph;
+        Ok((graph, autoscaling::parallelism(graph), self.script_to_replan(graph).ok().cloned()))
+    }
+
+    /// Handles the failure of `Effect::Replan`. The job fails if its statement is refused, and else tries again.
+    pub fn replan_failed(&mut self, job: JobId, error: &Error, now: Timestamp) {
+        let is_refused = matches!(error, Error::Sql(error) if error.code != SqlErrorCode::Io);
+        let kind = if is_refused { FailureKind::Deterministic } else { FailureKind::Io };
+        let failure = Failure::new(kind, format!("the job cannot follow a schema change: {error}"));
+        self.dispatch_event(job, Event::ReplanFailed(failure), now);
     }
 
     /// Returns the script of a streaming job, or an error if no job of its kind can be rescaled.

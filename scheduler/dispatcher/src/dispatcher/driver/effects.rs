@@ -119,6 +119,7 @@ impl Driver {
                     }
                 }
                 Effect::Rescale(job, parallelism) => rescale::start_for_autoscaler(self, job, parallelism),
+                Effect::Replan(job) => rescale::start_for_schema(self, job),
                 Effect::ResumeScript(accepted) => script::resume(self, *accepted),
                 Effect::StartRun(start) => schedule_runs::open(self, start),
                 Effect::Look(look) => {

@@ -150,6 +150,7 @@ impl World {
             | Action::CommitCheckpoint { .. }
             | Action::RefuseSavepoint { .. }
             | Action::FallBack { .. }
+            | Action::Replan
             | Action::RecoverOutput { .. }
             | Action::RemoveCheckpoint { .. }
             | Action::RemoveCheckpoints { .. } => panic!("a batch has no checkpoints: {action:?}"),

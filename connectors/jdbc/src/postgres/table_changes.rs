@@ -1,0 +1,160 @@
+//! Finds the changes of a table that the log has no rows for, by comparing two looks at the catalog.
+
+use std::str::FromStr;
+
+use thalweg_plan::sql_type::SqlType;
+use tokio_postgres::types::Type;
+
+use super::{client::Session, condition::string, types::inferred};
+use crate::driver::{
+    DriverResult, Select,
+    change_log::{CONVERTED, ColumnDefinition, PgAttribute, REPLACED, TRUNCATED, TableDefinition},
+};
+
+const ATTACHED: &str = "has got rows with an attached partition, and the log does not have them: start the job without \
+                        state, and ask the table's owner to fill a partition after attaching it";
+const ADDED_AGAIN: &str = "has a column that was dropped and added again: start the job without state";
+
+const RENAMED_LABEL: &str = "has an enum with a renamed value, and the log does not have the rows that this changes: \
+                             start the job without state";
+
+/// The name of each column of an enum, also in an array or a domain, and a line with the id and text of each label.
+const LABELS: &str = "
+    SELECT attname, string_agg(e.oid::text || ' ' || enumlabel, chr(10) ORDER BY e.oid)
+    FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type AS t ON t.oid = atttypid
+      JOIN pg_catalog.pg_enum AS e ON enumtypid IN (t.oid, typelem, typbasetype)
+    WHERE attrelid = $1 GROUP BY attname ORDER BY attname";
+
+/// The id and the file of a table, and then those of its partitions.
+const TREE: &str = "
+    WITH RECURSIVE tree (id, depth) AS (
+      SELECT to_regclass($1)::oid, 0
+      UNION ALL SELECT inhrelid, depth + 1 FROM pg_catalog.pg_inherits JOIN tree ON inhparent = id)
+    SELECT id, relfilenode FROM tree JOIN pg_catalog.pg_class ON oid = id ORDER BY depth, id";
+
+/// Returns what the table that has this name looks like now.
+pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDefinition> {
+    let tree = session.rows(&TREE.replace("$1", &string(table))).await?;
+    let oid = tree.first().map_or(0, |row| number(row, 0));
+    let sql = format!(
+        "SELECT attname, attnum, atttypid, atttypmod, xmin FROM pg_catalog.pg_attribute \
+         WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+    );
+    let attribute = |row: Vec<Option<String>>| PgAttribute {
+        name: row.first().cloned().flatten().unwrap_or_default(),
+        number: number(&row, 1),
+        type_id: number(&row, 2),
+        modifier: number(&row, 3),
+        xmin: number(&row, 4),
+    };
+    let with_labels = |row: Vec<Option<String>>| {
+        let mut texts = row.into_iter().map(Option::unwrap_or_default);
+        let name = texts.next().unwrap_or_default();
+        ColumnDefinition { name, type_name: texts.next().unwrap_or_default(), collation: None }
+    };
+    let enums = session.rows(&LABELS.replace("$1", &oid.to_string())).await?;
+    Ok(TableDefinition {
+        oid,
+        columns: enums.into_iter().map(with_labels).collect(),
+        partitions: tree.iter().skip(1).map(|row| number(row, 0)).collect(),
+        attributes: session.rows(&sql).await?.into_iter().map(attribute).collect(),
+        files: tree.iter().map(|row| (number(row, 0), number(row, 1))).collect(),
+        ..TableDefinition::default()
+    })
+}
+
+fn number<T: FromStr + Default>(row: &[Option<String>], position: usize) -> T {
+    row.get(position).and_then(|text| text.as_ref()?.parse().ok()).unwrap_or_default()
+}
+
+/// Says what has happened to a table between two looks at the catalog, if the log lacks rows for it.
+pub async fn loss(
+    session: &Session,
+    publication: &str,
+    select: &Select,
+    known: &TableDefinition,
+    current: &TableDefinition,
+) -> DriverResult<Option<&'static str>> {
+    let sql = format!(
+        "SELECT 1 FROM pg_catalog.pg_publication_tables WHERE pubname = {} \
+         AND to_regclass(format('%I.%I', schemaname, tablename))::oid = {}",
+        string(publication),
+        known.oid
+    );
+    if known.oid != current.oid || session.text(&sql).await?.is_none() {
+        return Ok(Some(REPLACED));
+    }
+    if known.partitions.iter().any(|id| !current.partitions.contains(id)) {
+        return Ok(Some(TRUNCATED));
+    }
+    for partition in current.partitions.iter().filter(|id| !known.partitions.contains(id)) {
+        if had_rows(session, &select.table.sql, *partition).await? {
+            return Ok(Some(ATTACHED));
+        }
+    }
+    Ok(changed_values(select, known, current))
+}
+
+/// Returns whether a partition has a row that is older than its place in the table.
+async fn had_rows(session: &Session, table: &str, partition: u32) -> DriverResult<bool> {
+    // A table's row type is as old as the table.
+    let sql = format!(
+        "SELECT i.xmin, i.cmin, i.xmin = t.xmin, COALESCE(pg_get_partition_constraintdef(inhrelid), 'true') \
+         FROM pg_catalog.pg_inherits AS i JOIN pg_catalog.pg_type AS t ON typrelid = inhrelid \
+         WHERE inhrelid = {partition}"
+    );
+    let row = session.rows(&sql).await?.concat();
+    let [Some(transaction), Some(command), Some(is_new), Some(bounds)] = &row[..] else { return Ok(false) };
+    let is_older =
+        if is_new == "t" { "false".to_owned() } else { format!("age(xmin) > age('{transaction}'::xid)") };
+    // The user may have the right to read only the table, and not its partition.
+    let sql = format!(
+        "SELECT 1 FROM {table} WHERE ({bounds}) AND ({is_older} OR xmin = '{transaction}'::xid \
+         AND cmin::text::int8 < {command}) LIMIT 1"
+    );
+    Ok(session.text(&sql).await?.is_some())
+}
+
+fn changed_values(
+    select: &Select,
+    known: &TableDefinition,
+    current: &TableDefinition,
+) -> Option<&'static str> {
+    let earlier = |new: &PgAttribute| known.attributes.iter().find(|old| old.name == new.name);
+    let has_same_type =
+        |old: &PgAttribute, new: &PgAttribute| (old.type_id, old.modifier) == (new.type_id, new.modifier);
+    let is_rewritten =
+        known.files.iter().any(|(id, file)| current.files.get(id).is_some_and(|now| now != file));
+    let has_other_cause =
+        current.attributes.iter().any(|new| earlier(new).is_none_or(|old| !has_same_type(old, new)));
+    let sql_type =
+        |of: &PgAttribute| inferred(&Type::from_oid(of.type_id).unwrap_or(Type::TEXT), of.modifier);
+    let is_read = |new: &&PgAttribute| select.columns.iter().any(|mapped| mapped.column.name == new.name);
+    current.attributes.iter().filter(is_read).find_map(|new| {
+        let old = earlier(new)?;
+        let is_converted = match (sql_type(old), sql_type(new)) {
+            _ if old.number != new.number => return Some(ADDED_AGAIN),
+            _ if has_same_type(old, new)
+                && labels(known, old).any(|it| labels(current, new).all(|now| now != it)) =>
+            {
+                return Some(RENAMED_LABEL);
+            }
+            // Only `USING` makes the server rewrite a column for its own type.
+            _ if has_same_type(old, new) => is_rewritten && old.xmin != new.xmin && !has_other_cause,
+            (from, to) if from == to => is_rewritten && !is_longer(old, new),
+            // The log has the text of a `real`, which stands for another `double precision`.
+            (from, to) => from == SqlType::Float || !to.holds(&from),
+        };
+        is_converted.then_some(CONVERTED)
+    })
+}
+
+fn labels<'a>(table: &'a TableDefinition, column: &'a PgAttribute) -> impl Iterator<Item = &'a str> {
+    table.columns.iter().filter(|it| it.name == column.name).flat_map(|it| it.type_name.lines())
+}
+
+/// Returns whether a string has only got a higher limit on its length, or none.
+fn is_longer(old: &PgAttribute, new: &PgAttribute) -> bool {
+    let is_string = |of: &PgAttribute| [Type::VARCHAR.oid(), Type::TEXT.oid()].contains(&of.type_id);
+    is_string(old) && is_string(new) && (new.modifier < 0 || (0..=new.modifier).contains(&old.modifier))
+}
