@@ -104,6 +104,15 @@ class Minio(Service):
         )
 
 
+class MySql(Service):
+    def __init__(self) -> None:
+        super().__init__("mysql", "mysql")
+        self.port = int((self.folder / "endpoints").read_text().rsplit(":", 1)[1])
+
+    def sql(self, statements: str) -> None:
+        subprocess.run([self._scripts / "client.sh", self.folder, "-e", statements], check=True)
+
+
 class SparkError(Exception):
     """Spark has refused a statement, or its job has failed."""
 
@@ -181,6 +190,11 @@ def rest_catalog() -> Catalog:
 
 
 @functools.cache
+def mysql() -> MySql:
+    return MySql()
+
+
+@functools.cache
 def minio() -> Minio:
     return Minio()
 
@@ -220,3 +234,8 @@ def secure_hadoop() -> Service:
 def secure_metastore() -> Metastore:
     """Returns a metastore with Kerberos and delegation tokens, whose warehouse is in `secure_hadoop`."""
     return Metastore("secure-metastore", secure_hadoop().folder)
+
+
+@functools.cache
+def secure_spark() -> Spark:
+    return Spark("secure-spark", secure_metastore())

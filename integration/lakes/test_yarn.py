@@ -19,7 +19,7 @@ EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "hive_to_iceberg.sq
 class Example(LakeTest):
     def test_spark_reads_the_iceberg_table_of_an_application(self):
         metastore = services.secure_metastore()
-        spark = services.Spark("secure-spark", metastore)
+        spark = services.secure_spark()
         spark.sql(
             f"CREATE DATABASE {self.db}",
             f"""CREATE TABLE {self.db}.orders (country STRING, amount DECIMAL(10, 2))

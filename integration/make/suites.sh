@@ -76,7 +76,7 @@ python           | all      |  5 | python_package                 | thalweg pyth
 web              | all      |  3 | web                            | thalweg web-tools chromium openssl | $engine integration/web
 onnx             | all      |  1 | onnx                           | thalweg onnx-tools | $engine integration/onnx
 gateway          | all      |  2 | gateway                        | thalweg gateway-tools javac mvn node openssl | $engine python/thalweg integration/gateway integration/services/gateway
-lakes            | all      | 12 | lakes                          | thalweg python-tools hive hive-metastore iceberg-rest spark minio hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql
+lakes            | all      | 12 | lakes                          | thalweg python-tools hive hive-metastore iceberg-rest spark minio mysql hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql examples/mysql_to_iceberg.sql
 packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
 dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds
 cpu-check        | all      |  1 | integration/dist/old_cpu.sh    | | cli/cpu_check.c integration/dist
