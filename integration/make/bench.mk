@@ -112,6 +112,11 @@ bench-streams: bins ## Runs Nexmark's queries on a real Kafka beside Flink, at f
 	$(call venv,$(THALWEG_CACHE)/stream-clients,-r integration/benchmarks/scripts/stream-requirements.txt)
 	"$(THALWEG_CACHE)/stream-clients/bin/python" -B integration/benchmarks/scripts/streams.py "$(THALWEG)" $(ARGS)
 
+.PHONY: bench-cdc
+bench-cdc: bins ## Captures the changes of MySQL and PostgreSQL beside Flink CDC (ARGS=--help).
+	$(call venv,$(THALWEG_CACHE)/stream-clients,-r integration/benchmarks/scripts/stream-requirements.txt)
+	"$(THALWEG_CACHE)/stream-clients/bin/python" -B integration/benchmarks/scripts/cdc.py "$(THALWEG)" $(ARGS)
+
 .PHONY: bench-kafka
 bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
 	$(PEERS_PYTHON) integration/benchmarks/scripts/kafka.py "$(THALWEG)" $(ARGS)
