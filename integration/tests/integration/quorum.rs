@@ -7,7 +7,7 @@ use thalweg_integration::{
     node::Node,
     processes::{Cluster, ClusterConfig},
     quorum_drill::{self, Fault, JobReport, QuorumDrill},
-    random,
+    random, wait,
 };
 
 async fn drill(kinds: &[Fault], faults: u32) -> Vec<JobReport> {
@@ -62,6 +62,9 @@ async fn a_quorum_of_one_grows_to_three_and_loses_its_first_member() {
     let first = cluster.address.clone();
     for number in ["2", "3"] {
         let address = cluster.add_job_manager().unwrap();
+        // A JobManager that listens and does not answer yet is refused.
+        let ready = format!("JobManager ready at http://{address}");
+        wait::until("the new JobManager", async || Ok(cluster.logs().contains(&ready))).await.unwrap();
         let status = quorum(&["add", &format!("{number}@{address}")], &first);
         assert!(status.contains(&address), "{status}");
     }
