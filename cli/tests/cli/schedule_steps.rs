@@ -188,6 +188,12 @@ fn wait_for_command(site: &Site) -> String {
     wait_until("the command", || read(site, "started"), |ids| ids.ends_with('\n')).trim().to_owned()
 }
 
+fn wait_for_end(process: &str) {
+    // A zombie has no command line either.
+    let command_line = || fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default();
+    wait_until("the command's end", command_line, String::is_empty);
+}
+
 #[test]
 fn a_new_leader_keeps_a_running_command_and_its_branch() {
     let quorum = Quorum::new();
@@ -224,27 +230,75 @@ fn a_command_ends_if_its_worker_is_killed_or_cut_off() {
         let process = wait_for_command(&site);
         let killed = if kills_worker { &worker } else { &job_manager };
         killed.signal(libc::SIGKILL);
-        // A zombie has no command line either.
-        let command_line = || fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default();
-        wait_until("the command's end", command_line, String::is_empty);
+        wait_for_end(&process);
+    }
+}
+
+/// Its first attempt ignores `SIGTERM` and never ends. The second copies the first's command line, which is empty
+/// once that has ended.
+const OVERLAPPING: &str = r#"CALL system.run_command(ARRAY['sh', '-c', 'if test -e $SITE/started;
+    then cat /proc/$(cat $SITE/started)/cmdline > $SITE/overlap; true;
+    else trap ": > $SITE/signalled" TERM; echo $$ > $SITE/started; while :; do sleep 1 & wait; done; fi']);"#;
+
+/// Pauses the worker of [`OVERLAPPING`], and waits until another has finished the run.
+fn fail_over_command(retries: u32, suspends_command: bool) {
+    let site = Site::for_cluster();
+    site.configure("security.user-code.enabled: true\nheartbeat.interval: 200 ms\nheartbeat.timeout: 3 s");
+    let _job_manager = site.start_server("jobmanager", &["jobmanager"]);
+    let paused = site.start_server("paused", &["worker"]);
+    start(&site, "repeated", &format!("-- @retries {retries}\n-- @retry-delay 1 s\n{OVERLAPPING}"));
+    let process = wait_for_command(&site);
+    let _other = site.start_server("other", &["worker"]);
+    // SAFETY: the call takes no pointer.
+    let group = unsafe { libc::getpgid(process.parse().unwrap()) };
+    assert!(group > 1);
+    // SAFETY: the group is the command's own.
+    let signal_command = |signal| unsafe { libc::killpg(group, signal) };
+    paused.signal(libc::SIGSTOP);
+    if suspends_command {
+        signal_command(libc::SIGSTOP);
+    }
+    if retries == 0 {
+        wait_for(&site, "repeated", "FAILED");
+        site.stdout(&["schedule", "rerun", "repeated", "--failed"]);
+    }
+    wait_for(&site, "repeated", "FINISHED");
+    if suspends_command {
+        signal_command(libc::SIGCONT);
+        paused.signal(libc::SIGCONT);
+        wait_for_end(&process);
+        assert!(!site.path("signalled").exists(), "the command got a grace period");
+    } else {
+        assert_eq!(fs::read_to_string(site.path("overlap")).unwrap(), "");
     }
 }
 
 #[test]
 fn the_retry_of_a_run_waits_for_the_command_on_a_paused_worker() {
+    fail_over_command(1, false);
+}
+
+#[test]
+fn a_rerun_waits_for_the_command_on_a_paused_worker() {
+    fail_over_command(0, false);
+}
+
+#[test]
+fn a_suspended_command_is_killed_when_its_worker_resumes() {
+    fail_over_command(1, true);
+}
+
+#[test]
+fn the_next_run_waits_for_a_cancelled_command() {
     let site = Site::for_cluster();
-    site.configure("security.user-code.enabled: true\nheartbeat.interval: 200 ms\nheartbeat.timeout: 3 s");
-    let _job_manager = site.start_server("jobmanager", &["jobmanager"]);
-    let paused = site.start_server("paused", &["worker"]);
-    // The second attempt copies the command line of the first, which is empty once that has ended.
-    let command = "CALL system.run_command(ARRAY['sh', '-c', 'if test -e $SITE/started;
-        then cat /proc/$(cat $SITE/started)/cmdline > $SITE/overlap; true;
-        else echo $$ > $SITE/started; sleep 1000; fi']);";
-    start(&site, "retried", &format!("-- @retries 1\n-- @retry-delay 1 s\n{command}"));
+    site.configure("security.user-code.enabled: true");
+    let _cluster = site.start_server("jobmanager", &JOB_MANAGER);
+    start(&site, "cancelled", OVERLAPPING);
     wait_for_command(&site);
-    let _other = site.start_server("other", &["worker"]);
-    paused.signal(libc::SIGSTOP);
-    wait_for(&site, "retried", "FINISHED");
+    site.stdout(&["schedule", "cancel", "cancelled"]);
+    wait_for(&site, "cancelled", "CANCELED");
+    backfill(&site, "cancelled");
+    wait_for(&site, "cancelled", "FINISHED");
     assert_eq!(fs::read_to_string(site.path("overlap")).unwrap(), "");
 }
 

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use thalweg_graph::options::{RUN_RETRY_DELAY, Value as _};
+use thalweg_graph::options::Value as _;
 
 use crate::external_catalog::ParameterType::{self, Integer, List, Map, Text};
 
@@ -13,6 +13,8 @@ use crate::external_catalog::ParameterType::{self, Integer, List, Map, Text};
 pub const CONNECTOR: &str = "$step";
 /// The option that has the name of the procedure.
 pub const PROCEDURE: &str = "$procedure";
+/// The option for [`CommandStep::since_failed_run`].
+pub const SINCE_FAILED_RUN: &str = "$since-failed-run";
 
 /// The procedure that keeps a database's tables up to date. It is no [`Step`], but a streaming job.
 pub const SYNC_DATABASE: &str = "sync_database";
@@ -71,8 +73,8 @@ pub struct CommandStep {
     pub timeout: Option<Duration>,
     pub retries: u32,
     pub retry_delay: Duration,
-    /// The delay that has passed before this attempt of a schedule's run, unless it is the first.
-    pub run_retry_delay: Option<Duration>,
+    /// How long before this step was planned a run of its schedule has last failed or was cancelled.
+    pub since_failed_run: Option<Duration>,
     /// The file that gets the output.
     pub log: Option<String>,
 }
@@ -153,7 +155,7 @@ impl CommandStep {
                 .filter(|retries| *retries <= RETRIES_MAX)
                 .ok_or_else(|| format!("`retries` must be between 0 and {RETRIES_MAX}"))?,
             retry_delay: duration("retry_delay")?.unwrap_or(RETRY_DELAY),
-            run_retry_delay: duration(RUN_RETRY_DELAY)?,
+            since_failed_run: duration(SINCE_FAILED_RUN)?,
             log: options.get("log").cloned(),
         })
     }

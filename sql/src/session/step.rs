@@ -1,16 +1,16 @@
 //! Plans `CALL system.run_command(..)` and the file operations. See [`thalweg_plan::step`].
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::UNIX_EPOCH};
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{
     RuntimeMode,
-    options::{FIXED_DELAY_ATTEMPTS, FIXED_DELAY_DELAY, RESTART_STRATEGY, RUN_RETRY_DELAY},
+    options::{FIXED_DELAY_ATTEMPTS, FIXED_DELAY_DELAY, RESTART_STRATEGY, RUN_FAILED_AT},
     table::{Column, SinkDescriptor, TableDescriptor, TablePath},
 };
 use thalweg_plan::{
     external_catalog::ProcedureJob,
-    step::{CONNECTOR, PROCEDURE, PROCEDURES, Parameters, Step},
+    step::{CONNECTOR, PROCEDURE, PROCEDURES, Parameters, SINCE_FAILED_RUN, Step},
 };
 
 use super::Session;
@@ -47,8 +47,10 @@ impl Session {
     ) -> Result<Root, PlanError> {
         options.insert("connector".to_owned(), CONNECTOR.to_owned());
         options.insert(PROCEDURE.to_owned(), name.to_owned());
-        if let Some(delay) = self.options.0.get(RUN_RETRY_DELAY) {
-            options.insert(RUN_RETRY_DELAY.to_owned(), delay.clone());
+        // The time is the leader's, and a worker's clock may differ.
+        if let Some(failed_ms) = self.options.0.get(RUN_FAILED_AT).and_then(|text| text.parse().ok()) {
+            let since_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().saturating_sub(failed_ms);
+            options.insert(SINCE_FAILED_RUN.to_owned(), format!("{since_ms} ms"));
         }
         let table = TableDescriptor {
             path: TablePath::of_files(name),

@@ -41,7 +41,7 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
     }
 
     // The earlier attempt may be on a worker that is cut off, paused, or first one and then the other.
-    let since_failure = if attempt.number > 0 { Some(Duration::ZERO) } else { step.run_retry_delay };
+    let since_failure = if attempt.number > 0 { Some(Duration::ZERO) } else { step.since_failed_run };
     if let Some(waited) = since_failure.filter(|_| !lease.takeover_delay.is_zero()) {
         sleep((lease.takeover_delay + WITHOUT_LEASE_MAX + PAUSE_MAX).saturating_sub(waited)).await;
     }

@@ -1,6 +1,7 @@
 //! Runs a command to its end, in a process group that does not outlive it or this process.
 
 use std::{
+    cell::Cell,
     collections::VecDeque,
     io::{self, PipeReader, Read},
     os::unix::process::CommandExt as _,
@@ -55,7 +56,13 @@ pub fn run_command(name: &str, mut command: Command, must_stop: &dyn Fn() -> boo
     let mut process = spawn_when_closed(&mut command)?;
     // It holds the writing end of the pipe.
     drop(command);
+    let last_check = Cell::new(uptime());
     let status = wait_unless(&mut process, &|| {
+        // The group was suspended together with this process, and a retry may be running by now.
+        let now = uptime();
+        if now.saturating_sub(last_check.replace(now)) > PAUSE_MAX {
+            group.signal(libc::SIGKILL);
+        }
         group.send_heartbeat();
         must_stop()
     })?;
@@ -72,6 +79,18 @@ pub fn run_command(name: &str, mut command: Command, must_stop: &dyn Fn() -> boo
     let _ = output_ended.recv_timeout(OUTPUT_TIMEOUT);
     let output = Vec::from(std::mem::take(&mut *output.lock()));
     Ok(CommandEnd { status, last_lines: last_lines.text(), output })
+}
+
+/// Unlike `Instant`, this counts the time in which the machine was suspended.
+fn uptime() -> Duration {
+    #[cfg(target_os = "linux")]
+    let clock = libc::CLOCK_BOOTTIME;
+    #[cfg(not(target_os = "linux"))]
+    let clock = libc::CLOCK_MONOTONIC;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `time` is valid for the write.
+    unsafe { libc::clock_gettime(clock, &raw mut time) };
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 fn wait_unless(process: &mut Child, must_stop: &dyn Fn() -> bool) -> io::Result<Option<ExitStatus>> {

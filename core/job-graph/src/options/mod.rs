@@ -30,8 +30,8 @@ pub const OWNER_PATHS: &str = "$internal.owner.paths";
 pub const OWNER_HOSTS: &str = "$internal.owner.hosts";
 /// Present if the owner may not run user code.
 pub const OWNER_NO_USER_CODE: &str = "$internal.owner.no-user-code";
-/// Present in the retry of a schedule's run: how long ago the earlier attempt has failed, at least.
-pub const RUN_RETRY_DELAY: &str = "$internal.run-retry-delay";
+/// When a run of the script's schedule has last failed or was cancelled, in milliseconds since the Unix epoch.
+pub const RUN_FAILED_AT: &str = "$internal.run-failed-at";
 
 /// The start of the name of an option that is a variable of HiveQL, as `--hivevar` sets it.
 pub const HIVEVAR: &str = "hivevar.";

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use thalweg_graph::{JobId, Options, catalog::Contents, options::RUN_RETRY_DELAY};
+use thalweg_graph::{JobId, Options, catalog::Contents, options::RUN_FAILED_AT};
 use thalweg_scheduler_core::{
     access::CALLER,
     clock::Timestamp,
@@ -112,8 +112,8 @@ fn request_of(start: &Start) -> Result<ScriptRequest, schedules::Error> {
     let timing = start.timing()?;
     let values = RunValues { schedule, timing: &timing, time: start.time, arrival: start.arrival.as_deref() };
     let mut request = ScriptRequest::of_schedule(schedule);
-    let delay = format!("{} ms", schedule.retry_delay()?.as_millis());
-    request.configuration.set_or_remove(RUN_RETRY_DELAY, (start.attempt > 0).then_some(delay.as_str()));
+    let failed_at = start.last_failure.map(|time| time.0.to_string());
+    request.configuration.set_or_remove(RUN_FAILED_AT, failed_at.as_deref());
     Ok(ScriptRequest {
         script: values.script()?,
         name: Some(format!("{} {}", schedule.name, timing.shown(start.time))),

@@ -54,6 +54,8 @@ pub struct Start {
     pub finished: Vec<StatementRecord>,
     /// Whether a run for another time or arrival may have written since the failed run began.
     is_overtaken: bool,
+    /// When an attempt of any of the schedule's runs has last failed or was cancelled. Its command may still run.
+    pub last_failure: Option<Timestamp>,
 }
 
 impl Start {
@@ -217,6 +219,7 @@ impl Check<'_> {
                 arrival: run.arrival.clone(),
                 parameters: run.parameters.clone(),
                 times: record.times(),
+                last_failure: record.runs.values().filter_map(|run| run.last_failure(now)).max(),
                 is_overtaken: run.progress.is_some() && is_overtaken(record, run),
                 finished: run
                     .progress

@@ -239,6 +239,16 @@ impl RunRecord {
         self.end.is_none() && self.wait.is_none() && self.jobs.is_empty() && self.attempt == attempt
     }
 
+    /// Returns when the jobs of an attempt have last failed or were cancelled, unless a later one has succeeded.
+    pub(super) fn last_failure(&self, now: Timestamp) -> Option<Timestamp> {
+        match self.end {
+            Some((RunStatus::Finished, _)) => None,
+            Some((_, ended)) if !self.jobs.is_empty() => Some(ended),
+            None if self.stopping.is_some() => Some(now),
+            _ => (self.attempt > 0).then_some(self.since),
+        }
+    }
+
     /// Returns the statements that a rerun of this run need not repeat.
     pub(super) fn finished_statements(&self) -> Vec<StatementRecord> {
         match self.progress.as_deref() {
