@@ -5,12 +5,20 @@ mod embedded;
 #[cfg(feature = "jdbc")]
 mod drivers;
 mod cluster;
+mod fencing;
 mod functions;
 mod models;
 mod replay;
 mod table_as;
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Write as _},
+    net::{SocketAddr, TcpListener},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    thread,
+};
 
 use crate::site::Site;
 
@@ -19,6 +27,27 @@ const PASSWORD: &str = "hunter2-never-shown";
 /// Returns the `WITH` clause of a table of CSV files in the site's folder `name`.
 fn files(site: &Site, name: &str) -> String {
     format!("WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv')", site.path(name).display())
+}
+
+/// Starts a server that gives one answer to every request, after it has passed the request's first line to `inspect`.
+fn serve(status: String, body: String, inspect: impl Fn(&str) + Clone + Send + 'static) -> SocketAddr {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+    let response =
+        format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    thread::spawn(move || {
+        for mut client in server.incoming().map(Result::unwrap) {
+            let inspect = inspect.clone();
+            let response = response.clone();
+            thread::spawn(move || {
+                let lines = BufReader::new(&client).lines().map_while(Result::ok);
+                let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
+                inspect(head.first().map_or("", String::as_str));
+                client.write_all(response.as_bytes())
+            });
+        }
+    });
+    address
 }
 
 /// Returns the DDL of a table with a password. No test connects to it.

@@ -1,14 +1,14 @@
 //! The allowlists of paths and hosts apply to catalogs, tables and models.
 
 use std::{
-    io::{BufRead as _, BufReader, ErrorKind, Write as _},
+    io::ErrorKind,
     net::{SocketAddr, TcpListener},
     os::unix::fs::symlink,
 };
 
 use serde_json::json;
 
-use super::Shell;
+use super::{Shell, serve};
 use crate::site::Site;
 
 fn catalog(options: &str) -> String {
@@ -154,28 +154,6 @@ fn a_flume_source_listens_only_on_a_listed_address() {
     Shell { site: &site, flags: Vec::new() }.refuses(&script, &format!("may not listen on `{address}`"));
 }
 
-/// Starts a server that gives one answer to every request.
-fn serve(status: String, body: String) -> SocketAddr {
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = server.local_addr().unwrap();
-    std::thread::spawn(move || {
-        for mut client in server.incoming().map(Result::unwrap) {
-            BufReader::new(&client)
-                .lines()
-                .map(Result::unwrap)
-                .take_while(|line| !line.is_empty())
-                .for_each(drop);
-            let length = body.len();
-            write!(
-                client,
-                "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
-            )
-            .unwrap();
-        }
-    });
-    address
-}
-
 #[test]
 fn a_listed_catalog_cannot_refer_to_an_unlisted_server() {
     let unlisted = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -206,7 +184,7 @@ fn a_listed_catalog_cannot_refer_to_an_unlisted_server() {
         (format!("307 Temporary Redirect\r\nlocation: http://{other}/v1/config"), "with 307".to_owned()),
         ("200 OK".to_owned(), format!("may not connect to `{other}`")),
     ] {
-        let listed = serve(status, answer.to_string());
+        let listed = serve(status, answer.to_string(), |_| ());
         let site = Site::new();
         site.configure(&format!("security.hosts.allow: {listed}\ns3.access-key: id\ns3.secret-key: key"));
         site.configure("s3.aws.credentials.provider: keys");

@@ -13,7 +13,7 @@ use thalweg_graph::{
 use thalweg_scheduler_core::{checkpoint_storage::CheckpointStorage, committer::Committer};
 use tokio::{sync::mpsc, time};
 
-use super::{catalog_link::CatalogLink, input::Input};
+use super::{catalog_link::CatalogLink, fence::LeaderFence, input::Input};
 
 /// Attempts per operation, including the first.
 const TRIES: u32 = 8;
@@ -36,10 +36,11 @@ pub(super) fn spawn_commit(
     is_repeated: bool,
     committer: Arc<dyn Committer>,
     catalogs: Arc<CatalogLink>,
+    fence: LeaderFence,
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
-        let committing = catch_panic("the commit", async move {
+        let committing = Box::pin(async move {
             let commit = async {
                 if !is_repeated {
                     retry(job, "check of staged output", || committer.check_staged(&sinks)).await?;
@@ -63,8 +64,10 @@ pub(super) fn spawn_commit(
             clean_up(job, sinks, committer).await;
             Ok(Input::Committed(job, Ok(())))
         });
-        let input = committing.await.unwrap_or_else(|failure| Input::Committed(job, Err(failure)));
-        report(&inbox, input).await;
+        let fenced = catch_panic("the commit", async move { fence.run(committing).await.transpose() });
+        // The next leader repeats a commit that was dropped.
+        let Some(outcome) = fenced.await.transpose() else { return };
+        report(&inbox, outcome.unwrap_or_else(|failure| Input::Committed(job, Err(failure)))).await;
     });
 }
 

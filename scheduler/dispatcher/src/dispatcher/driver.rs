@@ -41,6 +41,7 @@ use super::{
     caller::AccessState,
     cluster::{Cluster, SessionId},
     deliveries::Deliveries,
+    fence::LeaderFence,
     input::{Input, Outbox},
     large_graphs,
     plan_memory::PlanMemory,
@@ -87,6 +88,8 @@ pub struct Driver {
     groups: Arc<GroupCache>,
     kerberos_admins: Arc<BTreeSet<String>>,
     leadership: Leadership,
+    /// A change ends the work behind every [`LeaderFence`].
+    fences: watch::Sender<()>,
     committer: Arc<dyn Committer>,
     sensing: OptionalSensor,
     storage: Arc<dyn CheckpointStorage>,
@@ -169,6 +172,7 @@ impl Driver {
             groups,
             kerberos_admins: Arc::new(kerberos_admins),
             leadership: Leadership::default(),
+            fences: watch::Sender::new(()),
             cluster,
             clock,
             wall_clock,
@@ -443,6 +447,7 @@ impl Driver {
             system.set_job_managers(&leadership.members);
         }
         if newly_elected {
+            self.fences.send_replace(());
             proposer.propose(Command::Lead { member: leadership.member }, Box::new(|_| {}));
         }
         // The cluster may already have stepped down on another member's `Lead` entry. Waiting clients must
@@ -455,9 +460,18 @@ impl Driver {
         self.leadership = leadership;
     }
 
+    pub(super) fn fence(&self) -> LeaderFence {
+        let proposer = match &self.quorum {
+            Quorum::Alone => None,
+            Quorum::Member(proposer) => Some(proposer.clone()),
+        };
+        LeaderFence { proposer, leadership: self.fences.subscribe() }
+    }
+
     /// Drops all leader-only state. Clients that wait for progress or results must ask the next leader.
     fn step_down(&mut self) {
         self.cluster.step_down();
+        self.fences.send_replace(());
         self.deliveries.abort();
         self.plannings.clear();
         self.results.forget_all();

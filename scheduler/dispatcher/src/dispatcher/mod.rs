@@ -17,6 +17,7 @@ mod caller;
 mod authorization;
 mod catalog_link;
 mod system_task;
+mod fence;
 mod commit;
 mod large_graphs;
 mod recover;

@@ -150,7 +150,10 @@ pub(super) fn start(
             xxhash_rust::xxh3::xxh3_64_with_seed(key.as_bytes(), fingerprint)
         });
         let dispatcher = runner.dispatcher.for_script(&request.configuration);
-        tokio::spawn(async move { reply.send(run_without_jobs(script, id, dispatcher).await) });
+        tokio::spawn(async move {
+            let outcome = runner.fence.run(run_without_jobs(script, id, dispatcher)).await;
+            reply.send(outcome.unwrap_or(Err(Error::NotLeader { leader: None })))
+        });
         return;
     }
     let options = match request.session_options(&driver.options) {
@@ -209,6 +212,7 @@ pub(super) fn runner(driver: &Driver) -> Option<Runner> {
         planning: driver.planning.clone(),
         slots: driver.cluster.resources.planning_slots(),
         resumption: None,
+        fence: driver.fence(),
     })
 }
 

@@ -218,9 +218,10 @@ impl QuorumMember {
         let (leadership, seen) =
             watch::channel(Leadership { member: config.member, ..Leadership::default() });
         let (failure, failed) = watch::channel(None);
+        let majority_lease = Arc::new(LeaderLease::new(timeouts.lease()));
+        proposals.majority_lease.get_or_init(|| majority_lease.clone());
         tokio::spawn(proposer::propose(raft.clone(), proposals));
         tokio::spawn(compaction::run(raft.clone(), config.log, snapshot_bytes));
-        let majority_lease = Arc::new(LeaderLease::new(timeouts.lease()));
         tokio::spawn(monitor(
             raft.clone(),
             member,
@@ -539,8 +540,10 @@ async fn monitor(
     failure: watch::Sender<Option<String>>,
 ) {
     let mut metrics = raft.metrics();
-    let mut last_alone = None;
+    // A time before the newest metrics were made. The process may have been paused since.
+    let mut made_after: Option<Instant> = None;
     loop {
+        let looked = Instant::now();
         let seen = metrics.borrow_and_update().clone();
         if let Err(fatal) = &seen.running_state {
             if *fatal != Fatal::Stopped {
@@ -550,13 +553,15 @@ async fn monitor(
             leadership.send_if_modified(|last| std::mem::take(&mut last.leads));
             return;
         }
-        if seen.membership_config.membership().voter_ids().count() == 1 {
-            last_alone = Some(Instant::now());
-        }
         // A sole voter is its own majority. Voters that join it get one lease to answer.
-        let alone = last_alone.is_some_and(|at| at.elapsed() <= timeouts.lease());
-        let has_majority = alone
-            || majority_lease.is_valid(Instant::now())
+        if seen.membership_config.membership().voter_ids().count() == 1 {
+            majority_lease.renew(looked);
+        }
+        let silence = seen.millis_since_quorum_ack.map(Duration::from_millis);
+        if let Some(acknowledged) = made_after.and_then(|made| made.checked_sub(silence?)) {
+            majority_lease.renew(acknowledged);
+        }
+        let has_majority = majority_lease.is_valid(looked)
             || seen.millis_since_quorum_ack.is_some_and(|silent| silent <= timeouts.lease_ms);
         let leader = seen.current_leader.and_then(|leader| {
             seen.membership_config.membership().get_node(&leader).map(|node| node.addr.clone())
@@ -573,8 +578,9 @@ async fn monitor(
             *last = now;
             changed
         });
-        let wait = tokio::time::timeout(WATCH_INTERVAL, metrics.changed());
-        if let Ok(Err(_)) = wait.await {
+        let changed = tokio::time::timeout(WATCH_INTERVAL, metrics.changed()).await;
+        made_after = changed.is_ok().then_some(looked);
+        if let Ok(Err(_)) = changed {
             failure.send_replace(Some("it was stopped".to_owned()));
             return;
         }

@@ -7,6 +7,7 @@
 
 use std::{
     future::poll_fn,
+    sync::{Arc, OnceLock},
     task::{Context, Poll},
 };
 
@@ -14,9 +15,9 @@ use openraft::{
     Raft,
     error::{ClientWriteError, ForwardToLeader},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::Instant};
 
-use super::{command::Command, state::Refusal, types::TypeConfig};
+use super::{command::Command, election::LeaderLease, state::Refusal, types::TypeConfig};
 
 /// Number of proposals that Raft gets from each lane before it may attend to its followers again.
 const ROUND_MAX: usize = 4;
@@ -62,11 +63,14 @@ type Proposal = (Command, ProposalCallback);
 pub struct Proposer {
     main: mpsc::UnboundedSender<Proposal>,
     routine: mpsc::UnboundedSender<Proposal>,
+    majority_lease: Arc<OnceLock<Arc<LeaderLease>>>,
 }
 
 /// The receiving end of a [`Proposer`].
 pub struct Proposals {
     lanes: [mpsc::UnboundedReceiver<Proposal>; 2],
+    /// The member sets it when it starts.
+    pub(super) majority_lease: Arc<OnceLock<Arc<LeaderLease>>>,
 }
 
 impl Proposer {
@@ -75,7 +79,13 @@ impl Proposer {
         // The lanes are unbounded because the driver must not block. In practice, each client waits for its
         // proposal's result, and a job or a run has only a few proposals in flight.
         let ((main, of_main), (routine, of_routine)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        (Self { main, routine }, Proposals { lanes: [of_main, of_routine] })
+        let proposals = Proposals { lanes: [of_main, of_routine], majority_lease: Arc::default() };
+        (Self { main, routine, majority_lease: proposals.majority_lease.clone() }, proposals)
+    }
+
+    /// Returns whether a majority has followed this member so recently that it cannot have elected another.
+    pub fn has_lease(&self) -> bool {
+        self.majority_lease.get().is_some_and(|lease| lease.is_valid(Instant::now()))
     }
 
     /// Queues a command. `decided` is called with its result.

@@ -28,7 +28,15 @@ impl Driver {
                 Effect::Commit { job, sinks, is_repeated } => {
                     let Some(committer) = self.committer_of(job) else { continue };
                     let catalogs = self.catalogs_of(job);
-                    commit::spawn_commit(job, sinks, is_repeated, committer, catalogs, self.inbox.clone());
+                    commit::spawn_commit(
+                        job,
+                        sinks,
+                        is_repeated,
+                        committer,
+                        catalogs,
+                        self.fence(),
+                        self.inbox.clone(),
+                    );
                 }
                 Effect::CleanUpCommit(job, sinks) => {
                     let Some(committer) = self.committer_of(job) else { continue };

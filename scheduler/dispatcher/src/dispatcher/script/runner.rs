@@ -24,7 +24,7 @@ use tokio::{
 use tracing::Instrument as _;
 
 use super::{
-    super::{DispatcherHandle, Error, input::Input},
+    super::{DispatcherHandle, Error, fence::LeaderFence, input::Input},
     branches::Branches,
     resumption::Resumption,
 };
@@ -39,6 +39,7 @@ pub(in crate::dispatcher) struct Runner {
     pub slots: u32,
     /// Set while a script that an earlier leader accepted has not caught up.
     pub resumption: Option<Resumption>,
+    pub fence: LeaderFence,
 }
 
 /// The limit on the jobs of one script. The quorum accepts them all in one log entry.
@@ -74,6 +75,8 @@ impl Runner {
     /// again later, so that a waiting script holds only its text in memory.
     pub(in crate::dispatcher) fn start(mut self, accepted: AcceptedScript, opened: Option<Box<dyn Script>>) {
         self.dispatcher = self.dispatcher.for_script(&accepted.script.options);
+        // The quorum may have accepted the script in a later leadership of this member, which does not resume it.
+        self.fence.leadership.mark_unchanged();
         let permit = self.planning.clone().try_acquire_owned().ok();
         let opened = opened.filter(|_| permit.is_some());
         let ids: Vec<_> = accepted.jobs.iter().map(|entry| entry.job).collect();
@@ -158,16 +161,15 @@ impl Runner {
             let is_kept = job.is_some_and(|job| kept.contains(&job));
             // A kept job has written under the id that it had in the earlier run.
             let id = job.filter(|_| !is_kept).unwrap_or(JobId(0));
-            let running = Box::pin(branches.run(opened.as_mut(), index, id, planned || is_kept));
+            let running =
+                Box::pin(self.fence.run(branches.run(opened.as_mut(), index, id, planned || is_kept)));
             // The warnings of DDL reach the client with those of the next job.
             let running = running.instrument(tracing::warn_span!("planning", job = %jobs[0].job));
             let outcome = match self.resumption {
                 Some(_) => running.await,
                 None => releasing_if_slow(running, &mut held).await,
             };
-            if catalogs.is_cut() {
-                return Err(Abandoned);
-            }
+            let outcome = outcome.filter(|_| !catalogs.is_cut()).ok_or(Abandoned)?;
             let may_repeat = self.resumption.is_some() && !planned;
             let outcome = match outcome {
                 Err(error) if may_repeat => Err(with_failover_advice(error, &opened.action(index))),
