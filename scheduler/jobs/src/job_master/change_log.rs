@@ -17,6 +17,13 @@ const REPLAN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Ends a job whose source disagrees with every plan.
 const REPLANS_WITHOUT_CHECKPOINT_MAX: u32 = 100;
 
+/// How often the job was planned again since its last checkpoint.
+#[derive(Debug, Default)]
+pub(super) struct ReplanCount {
+    completed_checkpoints: u64,
+    count: u32,
+}
+
 impl JobMaster {
     pub(super) fn is_schema_change(&self, failure: &Failure) -> bool {
         self.execution.graph.follows_schema() && failure.is_schema_change()
@@ -25,10 +32,11 @@ impl JobMaster {
     /// Stops all tasks until the job has a new graph. The restart strategy does not count this.
     pub(super) fn replan(&mut self, failure: Failure, now: Timestamp) {
         let completed = self.checkpoint_counts().completed;
-        let (earlier, count) = self.schema_changes;
-        let count = if earlier == completed { count + 1 } else { 1 };
-        self.schema_changes = (completed, count);
-        if count > REPLANS_WITHOUT_CHECKPOINT_MAX {
+        if self.replans.completed_checkpoints != completed {
+            self.replans = ReplanCount { completed_checkpoints: completed, count: 0 };
+        }
+        self.replans.count += 1;
+        if self.replans.count > REPLANS_WITHOUT_CHECKPOINT_MAX {
             let message = format!(
                 "{}, but has completed no checkpoint after {REPLANS_WITHOUT_CHECKPOINT_MAX} such plans: leave \
                  tables that keep changing out of `table-name`",

@@ -211,8 +211,7 @@ pub struct JobMaster {
     failures_dropped: bool,
     restarts: u32,
     last_restart: Timestamp,
-    /// The count of completed checkpoints at the last schema change, and the schema changes with that count.
-    schema_changes: (u64, u32),
+    replans: change_log::ReplanCount,
     alignment: AlignmentGroups,
     failure: Option<Failure>,
     actions: Vec<Action>,
@@ -270,7 +269,7 @@ impl JobMaster {
             failures_dropped: false,
             restarts: 0,
             last_restart: now,
-            schema_changes: (0, 0),
+            replans: change_log::ReplanCount::default(),
             alignment: AlignmentGroups::default(),
             failure: None,
             actions: Vec::new(),
