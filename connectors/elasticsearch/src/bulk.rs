@@ -23,7 +23,7 @@ use thalweg_net::Backoff;
 use crate::{
     client::{BulkClient, RequestError},
     options::{MAX_RETRIES, SinkOptions},
-    response::{ServerError, Severity},
+    response::{ErrorScope, ServerError},
 };
 
 /// The columns of the rows that a [`BulkTarget`] gets. The first two are their key.
@@ -112,15 +112,19 @@ impl FlushTarget for BulkTarget {
                 Err(RequestError::Permanent(reason)) => {
                     return Err(self.error(FailureKind::Deterministic, reason));
                 }
+                Err(RequestError::Stalled) => {
+                    let reason = "a request got no answer within `socket.timeout`".to_owned();
+                    let report = format!("{reason}, {}, or raise that timeout", self.doubt());
+                    if self.has_key {
+                        self.policy.found(report)?;
+                    } else {
+                        self.policy.possible(report);
+                    }
+                    Some(Retry { actions: request.all_actions(), reason })
+                }
                 Err(RequestError::Temporary { reason, is_in_doubt }) => {
                     if is_in_doubt {
-                        self.policy.possible(if self.has_key {
-                            "a request got no answer, so a stalled node may still run it after a later change of its \
-                             keys; if the cluster is only slow, raise `socket.timeout`"
-                        } else {
-                            "a request got no answer, so its rows may be written twice; declare a primary key to \
-                             avoid that"
-                        });
+                        self.policy.possible(format!("a request got no answer, {}", self.doubt()));
                     }
                     Some(Retry { actions: request.all_actions(), reason })
                 }
@@ -156,6 +160,15 @@ impl FlushTarget for BulkTarget {
 }
 
 impl BulkTarget {
+    /// Says what may follow from repeating a request that had no answer.
+    fn doubt(&self) -> &'static str {
+        if self.has_key {
+            "so a node may still run it after a later change of its keys; ask the administrator to check the nodes"
+        } else {
+            "so its rows may be written twice; declare a primary key to avoid that"
+        }
+    }
+
     /// Rejects the actions for which the server would refuse a whole request, or choose another index.
     fn valid_actions<'a>(&self, changes: &'a Changes) -> Result<VecDeque<Action<'a>>> {
         let mut valid = VecDeque::new();
@@ -237,7 +250,7 @@ impl BulkTarget {
         let mut rejected = Vec::new();
         for &(action, operations) in &request.actions {
             let mut errors: Vec<_> = errors.by_ref().take(operations).collect();
-            if let Some(error) = errors.iter().flatten().find(|error| error.severity() == Severity::Temporary)
+            if let Some(error) = errors.iter().flatten().find(|error| error.scope() == ErrorScope::Temporary)
             {
                 reason = Some(error.to_string());
                 retried.push(action);
@@ -247,7 +260,7 @@ impl BulkTarget {
             match errors.pop().flatten() {
                 None => {}
                 Some(error) if action.document.is_none() && error.status == 404 => {}
-                Some(error) if error.severity() == Severity::Document => rejected.push((action, error)),
+                Some(error) if error.scope() == ErrorScope::Document => rejected.push((action, error)),
                 Some(error) => {
                     let reason = format!("index `{}`: {error}", shortened(action.index));
                     return Err(self.error(FailureKind::Deterministic, reason));

@@ -1,6 +1,6 @@
 //! Sends one bulk request over HTTP, to the first node that accepts a connection.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use reqwest::{Url, header::CONTENT_TYPE};
 use thalweg_connector_core::error::Result;
@@ -12,7 +12,7 @@ use thalweg_net::{
 
 use crate::{
     options::{FINGERPRINT, SinkOptions},
-    response::{BulkResponse, ItemResult, ServerError, Severity},
+    response::{BulkResponse, ErrorScope, ItemResult, ServerError},
 };
 
 /// Far above the errors of a full request, each of which may quote a value.
@@ -27,6 +27,8 @@ pub enum RequestError {
         /// Whether the server may have run the request.
         is_in_doubt: bool,
     },
+    /// The node has kept the connection open for `socket.timeout` without an answer.
+    Stalled,
     Permanent(String),
 }
 
@@ -37,6 +39,7 @@ pub struct BulkClient {
     /// The index of the node that gets the next request.
     current: usize,
     login: Option<(String, String)>,
+    request_timeout: Duration,
 }
 
 impl BulkClient {
@@ -58,6 +61,7 @@ impl BulkClient {
             endpoints: options.endpoints.clone(),
             current: partition as usize % options.endpoints.len(),
             login: options.login.clone(),
+            request_timeout: options.request_timeout,
         })
     }
 
@@ -70,6 +74,7 @@ impl BulkClient {
     pub async fn send(&mut self, body: &[u8], operations: usize) -> Result<Vec<ItemResult>, RequestError> {
         let mut nodes_left = self.endpoints.len();
         let (status, answer) = loop {
+            let start = Instant::now();
             let outcome = self.post(body).await;
             // A node that fails may stay down, so the next request goes to another.
             if !matches!(outcome, Ok((..500, _))) {
@@ -79,18 +84,22 @@ impl BulkClient {
             match outcome {
                 Ok(answered) => break answered,
                 Err(error) if error.is_connect() && nodes_left > 0 => {}
+                // The kernel's timeout for a host that is gone comes earlier.
+                Err(error) if !error.is_connect() && start.elapsed() >= self.request_timeout => {
+                    return Err(RequestError::Stalled);
+                }
                 Err(error) => return Err(transport_error(&error)),
             }
         };
         if status != 200 {
             let error = ServerError::of_request(status, &answer);
-            return Err(match error.severity() {
+            return Err(match error.scope() {
                 _ if status == 413 => RequestError::TooLarge(error),
-                Severity::Temporary => RequestError::Temporary {
+                ErrorScope::Temporary => RequestError::Temporary {
                     reason: error.to_string(),
                     is_in_doubt: matches!(status, 500 | 502 | 504),
                 },
-                Severity::Document | Severity::Index => RequestError::Permanent(error.to_string()),
+                ErrorScope::Document | ErrorScope::Index => RequestError::Permanent(error.to_string()),
             });
         }
         let items =

@@ -17,12 +17,12 @@ use thalweg_net::tls;
 
 /// Accepts the certificate with this digest, and those that it has signed for the server's host.
 #[derive(Debug, Clone)]
-pub struct Fingerprint {
+pub struct CertificateFingerprint {
     digest: Vec<u8>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl Fingerprint {
+impl CertificateFingerprint {
     /// Parses 64 hexadecimal digits, which colons may separate.
     pub fn parse(text: &str) -> Option<Self> {
         let digits = text.chars().filter(|character| *character != ':').map(|digit| digit.to_digit(16));
@@ -43,7 +43,7 @@ impl Fingerprint {
     }
 }
 
-impl ServerCertVerifier for Fingerprint {
+impl ServerCertVerifier for CertificateFingerprint {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,

@@ -15,7 +15,9 @@ use thalweg_graph::{options::MemorySize, table::TableDescriptor};
 use thalweg_net::Backoff;
 use thalweg_plan::sql_type;
 
-use crate::{document_id::check_key_column, fingerprint::Fingerprint, index_pattern::IndexPattern};
+use crate::{
+    document_id::check_key_column, fingerprint::CertificateFingerprint, index_pattern::IndexPattern,
+};
 
 pub const KEY_DELIMITER: &str = "document-id.key-delimiter";
 pub const FINGERPRINT: &str = "ssl.certificate-fingerprint";
@@ -92,7 +94,7 @@ pub struct SinkOptions {
     pub key_delimiter: String,
     /// The user and the password.
     pub login: Option<(String, String)>,
-    pub fingerprint: Option<Fingerprint>,
+    pub fingerprint: Option<CertificateFingerprint>,
     pub allows_insecure: bool,
     pub ignores_rejections: bool,
     pub retries_on_conflict: Option<u32>,
@@ -128,7 +130,7 @@ impl SinkOptions {
             document_type: document_type.transpose()?.map(str::to_owned),
             key_delimiter: given.text(KEY_DELIMITER).unwrap_or("_").to_owned(),
             login: login(connector, given)?,
-            fingerprint: parsed(given, FINGERPRINT, "64 hexadecimal digits", Fingerprint::parse)?,
+            fingerprint: parsed(given, FINGERPRINT, "64 hexadecimal digits", CertificateFingerprint::parse)?,
             allows_insecure: given.is_set("allow-insecure"),
             ignores_rejections: given
                 .text("failure-handler")
@@ -141,8 +143,8 @@ impl SinkOptions {
             backoff,
             max_retries,
             connect_timeout: timeout("connection.timeout", 10),
-            // The server itself waits a minute for a shard.
-            request_timeout: timeout("socket.timeout", 90),
+            // The server itself waits a minute for a shard, and a timeout fails a job with a key.
+            request_timeout: timeout("socket.timeout", 300),
         })
     }
 }

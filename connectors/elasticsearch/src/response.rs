@@ -34,7 +34,7 @@ pub struct ServerError {
 
 /// What a [`ServerError`] applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Severity {
+pub enum ErrorScope {
     /// The same operation may succeed later.
     Temporary,
     /// The index takes other documents, but not this one.
@@ -63,14 +63,14 @@ impl ServerError {
     }
 
     /// Classifies the error of one operation. Only known faults of a document allow skipping it.
-    pub fn severity(&self) -> Severity {
+    pub fn scope(&self) -> ErrorScope {
         match (self.status, self.error_type.as_str()) {
             // 409 means that another writer has updated the document meanwhile.
-            (408 | 409 | 429 | 500.., _) => Severity::Temporary,
+            (408 | 409 | 429 | 500.., _) => ErrorScope::Temporary,
             (400, "illegal_argument_exception")
                 if self.reason.contains("write index") || self.reason.contains("data stream") =>
             {
-                Severity::Index
+                ErrorScope::Index
             }
             (
                 400,
@@ -80,8 +80,8 @@ impl ServerError {
                 | "illegal_argument_exception"
                 | "invalid_index_name_exception",
             )
-            | (413, _) => Severity::Document,
-            _ => Severity::Index,
+            | (413, _) => ErrorScope::Document,
+            _ => ErrorScope::Index,
         }
     }
 
@@ -98,7 +98,7 @@ impl ServerError {
             (413, _) => "shorten the row, or ask the administrator to raise `http.max_content_length`",
             (429, _) => "lower the job's parallelism, or ask the administrator for more write capacity",
             (500.., _) => "ask the administrator to check the cluster's health",
-            _ if self.severity() == Severity::Document => {
+            _ if self.scope() == ErrorScope::Document => {
                 "correct the row, or ask the administrator to change the index's mapping"
             }
             (_, "") => "check the options `hosts` and `connection.path-prefix`",

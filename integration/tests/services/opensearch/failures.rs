@@ -165,3 +165,18 @@ async fn a_stream_outlasts_a_killed_node() {
     tokio::join!(run(&script), restart);
     assert_eq!(stored_counts(&node, "killed-*").await, [2_000; 4]);
 }
+
+#[tokio::test]
+async fn a_key_is_not_written_again_while_a_stalled_node_may_have_its_request() {
+    let node = opensearch();
+    // The kernel accepts connections for it, as for a paused process.
+    let stalled = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let hosts = format!("'hosts' = 'http://{};{}'", stalled.local_addr().unwrap(), node.url);
+    let script = |more: &str| {
+        insert(node, "stalled", &format!("{hosts}, 'socket.timeout' = '3 s' {more}"), "VALUES ('a', 'b')")
+    };
+    assert_contains(&error_of(&script("")).await, &["`socket.timeout`", "`on-data-loss`"]);
+    assert!(names(node, "stalled*").await.is_empty());
+    run(&script(", 'on-data-loss' = 'warn'")).await;
+    assert_eq!(names(node, "stalled").await, ["stalled/a"]);
+}
