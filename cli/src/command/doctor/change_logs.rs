@@ -4,12 +4,12 @@ use std::{fs, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
 use thalweg_adapters::{connectors, job_id, session};
-use thalweg_graph::{Options, text_file};
-use thalweg_plan::Target;
-use thalweg_sql::Session;
+use thalweg_graph::{Options, statement::Action, text_file};
+use thalweg_plan::{Target, step::SYNC_DATABASE};
+use thalweg_sql::{Session, Statement};
 use thalweg_yarn::doctor::{Check, Verdict};
 
-/// Declares the script's tables without lasting effect, and leaves out its jobs.
+/// Declares the script's tables without lasting effect, and leaves out its jobs but for `sync_database`.
 pub async fn check(file: &Path, options: Options) -> Result<Vec<Check>> {
     let script = fs::read(file)
         .and_then(text_file::into_text)
@@ -22,7 +22,8 @@ pub async fn check(file: &Path, options: Options) -> Result<Vec<Check>> {
     );
     session.rehearse();
     let mut checks = Vec::new();
-    for statement in statements.iter().filter(|statement| !statement.kind().makes_job()) {
+    for statement in statements.iter().filter(|statement| !statement.kind().makes_job() || is_sync(statement))
+    {
         if let Err(error) = session.execute(statement, job_id::random()).await {
             let subject = format!("line {}", statement.position().line);
             checks.push(Check { verdict: Verdict::Failed, subject, text: error.message });
@@ -37,4 +38,11 @@ pub async fn check(file: &Path, options: Options) -> Result<Vec<Check>> {
     }
     ensure!(!checks.is_empty(), "`{}` declares no table of `mysql-cdc` or `postgres-cdc`", file.display());
     Ok(checks)
+}
+
+fn is_sync(statement: &Statement) -> bool {
+    Session::describe_statement(statement).is_ok_and(|description| {
+        description.action == Action::Call
+            && description.names.iter().any(|name| name.eq_ignore_ascii_case(SYNC_DATABASE))
+    })
 }

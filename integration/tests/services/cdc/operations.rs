@@ -76,14 +76,23 @@ async fn the_doctor_says_what_to_ask_for_and_leaves_nothing_behind() {
         let script = tempfile::NamedTempFile::new().unwrap();
         let allowed = server.captured("allowed", "", "t", "");
         let denied = server.captured("denied", "id INT", "t", "").replace("alice", "bob");
-        std::fs::write(&script, format!("{allowed} {denied} SELECT * FROM allowed")).unwrap();
+        server.create("keyless", "id int").await;
+        let lake = tempfile::tempdir().unwrap();
+        let sync = format!(
+            "{} CREATE CATALOG lake WITH ('type' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '{}');
+             CALL system.sync_database('allowed', 'lake.shop'); CALL system.sync_database('whole', 'lake.shop');",
+            server.captured("whole", "", "t|keyless", ""),
+            lake.path().display()
+        );
+        std::fs::write(&script, format!("{allowed} {denied} {sync} SELECT * FROM allowed")).unwrap();
         let mut command = Command::from(binary().command());
         let output = command.args(["doctor", "--cdc"]).arg(script.path()).output().await.unwrap();
         assert_contains(
             &String::from_utf8_lossy(&output.stdout),
-            &["ok    allowed", "FAIL  denied", expected],
+            &["ok    allowed", "FAIL  denied", expected, "has no primary key"],
         );
         assert!(!output.status.success());
+        assert!(!lake.path().join("shop").exists());
         if kind == Kind::Postgres {
             let left =
                 "SELECT pubname FROM pg_publication UNION ALL SELECT slot_name FROM pg_replication_slots";

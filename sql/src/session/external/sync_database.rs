@@ -53,9 +53,6 @@ impl Session {
             );
             return Err(PlanError::new(SqlErrorCode::Unsupported, message));
         };
-        if self.lasting.is_rehearsal {
-            return Ok(DONE);
-        }
         let mut tables = BTreeMap::new();
         for table in self.connectors.synced_tables(&source).await? {
             let own = &table.path.table;
@@ -73,6 +70,9 @@ impl Session {
                 }
             };
             return Err(PlanError::new(SqlErrorCode::Invalid, format!("`{path}` {problem}")));
+        }
+        if self.lasting.is_rehearsal {
+            return Ok(DONE);
         }
         let session = self.for_sync()?;
         let state = session.state();
