@@ -85,6 +85,7 @@ pub const COMMON_OPTIONS: &[OptionSpec] = &[
     option(watermark::ALIGNMENT_GROUP, ValueType::Text, "Names a group of aligned sources within the job"),
     option(watermark::ALIGNMENT_MAX_DRIFT, ValueType::Duration, "How far a source may lead its group"),
     option(watermark::ALIGNMENT_UPDATE_INTERVAL, ValueType::Duration, "How often the group is compared"),
+    option("scan.watermark.emit.strategy", ValueType::OneOf(&["on-periodic", "on-event"]), NO_EFFECT),
     option(ON_DATA_LOSS, ValueType::OneOf(&["fail", "warn"]), "What a job does if it loses or repeats rows"),
 ];
 

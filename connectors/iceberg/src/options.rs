@@ -71,6 +71,8 @@ pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
     option("cache-enabled", ValueType::Bool, NO_EFFECT),
     option("cache.expiration-interval-ms", ValueType::Text, NO_EFFECT),
     option("clients", ValueType::Number, NO_EFFECT),
+    // Scripts copy it from Paimon's catalog, and Iceberg ignores it.
+    option("metastore", ValueType::OneOf(&["hive"]), NO_EFFECT),
     option("io-impl", ValueType::Text, NO_EFFECT),
     option("property-version", ValueType::Number, NO_EFFECT),
     option("catalog-impl", ValueType::Text, "Instead of `catalog-type`: Iceberg's class for it"),
