@@ -1,5 +1,7 @@
 //! Reads the snapshots and then the log, and does the I/O that `snapshot` leaves to its caller.
 
+mod verification;
+
 use std::{
     collections::BTreeMap,
     mem::take,
@@ -28,6 +30,7 @@ use tokio::{
 
 use super::{
     backfill::{AddedColumns, as_updates, with_nulls},
+    checksums::{ColumnChecksums, ServerChecksums},
     keys,
     output::{MessageSender, with_metadata},
     snapshot::{ChangedRows, KeyPlace, SnapshotProgress, TableSnapshot},
@@ -94,6 +97,11 @@ struct OpenLogTask<'a> {
     owners: Vec<usize>,
     snapshots: Vec<TableSnapshot<RecordBatch>>,
     states: Arc<BTreeMap<String, TableState>>,
+    checksums: BTreeMap<Arc<str>, Arc<ColumnChecksums>>,
+    /// Whether a table has unverified columns.
+    must_verify: bool,
+    /// The number of the table that is being verified, and the server's sums.
+    verification: Option<(usize, ServerChecksums)>,
     changes: ChangeBuffer,
     withheld: Option<WithheldChanges>,
     /// For each table, whether a change was withheld since this was cleared.
@@ -151,8 +159,15 @@ impl<'a> OpenLogTask<'a> {
             let connection = job.declared[0].options.database.connect().await?;
             changes.created = tables::matching(&job.declared[0].options, connection.as_ref()).await?;
         }
+        let checksums = match job.declared[0].options.is_postgres {
+            true => verification::restored(&tables, &states, state.as_ref()),
+            false => BTreeMap::new(),
+        };
         Ok(Self {
             job,
+            must_verify: checksums.values().any(|table| !table.unverified.is_empty()),
+            checksums,
+            verification: None,
             log,
             has_changed: vec![false; tables.len()],
             tables,
@@ -183,7 +198,10 @@ impl<'a> OpenLogTask<'a> {
                 }
             }
         }
-        self.follow(|capture| capture.has_new_table).await?;
+        while !self.has_new_table {
+            self.verify().await?;
+            self.follow(|capture| capture.has_new_table || capture.must_verify).await?;
+        }
         Ok(self.state())
     }
 
@@ -338,6 +356,7 @@ impl<'a> OpenLogTask<'a> {
             let table = &self.tables[table];
             table.policy.found(format!("{} {what}", table.select.table.sql))?;
         }
+        self.note_rewritten()?;
         for name in take(&mut self.changes.created) {
             let is_new = self.job.declared.iter().any(|table| table.options.matches(&name))
                 && self.tables.iter().all(|table| table.name != name);
@@ -397,7 +416,11 @@ impl<'a> OpenLogTask<'a> {
     }
 
     fn state(&self) -> ReaderState {
-        ReaderState { log: self.log.position(), tables: Arc::clone(&self.states) }
+        ReaderState {
+            log: self.log.position(),
+            tables: Arc::clone(&self.states),
+            checksums: self.checksums.clone(),
+        }
     }
 
     async fn flush(&mut self) -> Result<()> {
@@ -461,6 +484,7 @@ impl<'a> OpenLogTask<'a> {
             return Ok(());
         }
         let rows = with_nulls(&rows, &self.added_columns(number).waiting, |_| true).map_err(of_arrow)?;
+        self.add_to_checksums(number, &rows, changes);
         let rows = self
             .log
             .with_declared_types(number, rows)

@@ -6,6 +6,7 @@
 mod options;
 mod snapshot;
 mod backfill;
+mod checksums;
 mod state;
 mod tables;
 mod synced_tables;

@@ -25,8 +25,10 @@ const MODE: &str = "scan.startup.mode";
 const FILE: &str = "scan.startup.specific-offset.file";
 const OFFSET: &str = "scan.startup.specific-offset.pos";
 const GTIDS: &str = "scan.startup.specific-offset.gtid-set";
+const TIMESTAMP: &str = "scan.startup.timestamp-millis";
 const CHUNK_SIZE: &str = "scan.incremental.snapshot.chunk.size";
 const PUBLICATION: &str = "debezium.publication.name";
+const AUTOCREATE: &str = "debezium.publication.autocreate.mode";
 const CHUNK_ROWS: u64 = 8096;
 
 /// Makes the texts of values in PostgreSQL's log exact, and the same as in a query.
@@ -63,7 +65,12 @@ const SHARED_OPTIONS: &[OptionSpec] = &[
     option("debezium.snapshot.locking.mode", ValueType::Text, NO_EFFECT),
     option("debezium.min.row.count.to.stream.results", ValueType::Number, NO_EFFECT),
     option("debezium.decimal.handling.mode", ValueType::Text, NO_EFFECT),
-    refused("scan.startup.timestamp-millis", "start at `specific-offset`, or with a snapshot"),
+    option("debezium.heartbeat.interval.ms", ValueType::Number, NO_EFFECT),
+    option("debezium.max.batch.size", ValueType::Number, NO_EFFECT),
+    option("debezium.max.queue.size", ValueType::Number, NO_EFFECT),
+    option("debezium.poll.interval.ms", ValueType::Number, NO_EFFECT),
+    option("debezium.snapshot.fetch.size", ValueType::Number, NO_EFFECT),
+    option("scan.incremental.snapshot.unbounded-chunk-first.enabled", ValueType::Bool, NO_EFFECT),
     refused("scan.read-changelog-as-append-only.enabled", "a table of this connector is always a changelog"),
 ];
 
@@ -71,12 +78,13 @@ const MYSQL_OPTIONS: &[OptionSpec] = &[
     option("database-name", ValueType::Text, "The database, or a regular expression for several"),
     option(
         MODE,
-        ValueType::OneOf(&["initial", "latest-offset", "earliest-offset", "specific-offset"]),
+        ValueType::OneOf(&["initial", "latest-offset", "earliest-offset", "specific-offset", "timestamp"]),
         "Where a job without state starts",
     ),
     option(FILE, ValueType::Text, "The binlog file to start in"),
     option(OFFSET, ValueType::Number, "The position in that file"),
     option(GTIDS, ValueType::Text, "The transactions to start after"),
+    option(TIMESTAMP, ValueType::Number, "The time to start at, in epoch milliseconds"),
     option("server-id", ValueType::Text, "The id as a replica. Of a range, the first is taken"),
     option("server-time-zone", ValueType::Text, "The zone in which a `TIMESTAMP` is read as a local time"),
 ];
@@ -97,6 +105,12 @@ const POSTGRES_OPTIONS: &[OptionSpec] = &[
         ValueType::OneOf(&["all", "upsert"]),
         "`upsert` needs no `REPLICA IDENTITY FULL`",
     ),
+    option(
+        AUTOCREATE,
+        ValueType::OneOf(&["all_tables", "filtered", "disabled"]),
+        "With `disabled`, the publication is neither created nor extended",
+    ),
+    option("debezium.slot.drop.on.stop", ValueType::Bool, NO_EFFECT),
     option("decoding.plugin.name", ValueType::Text, NO_EFFECT),
     option("debezium.plugin.name", ValueType::Text, NO_EFFECT),
     option("server-time-zone", ValueType::Text, NO_EFFECT),
@@ -124,6 +138,7 @@ pub struct CdcOptions {
     start: LogStart,
     slot: Option<String>,
     publication: String,
+    may_publish: bool,
     server_id: Option<u32>,
 }
 
@@ -210,6 +225,7 @@ impl CdcOptions {
                 slot,
             )?),
             publication,
+            may_publish: !given.text(AUTOCREATE).is_some_and(|mode| mode.eq_ignore_ascii_case("disabled")),
             server_id: parsed(
                 given,
                 "server-id",
@@ -240,6 +256,7 @@ impl CdcOptions {
             slot: all.iter().find_map(|options| options.slot.clone()),
             default_slot: format!("thalweg_{job}_{number:08x}"),
             publication: self.publication.clone(),
+            may_publish: all.iter().all(|options| options.may_publish),
             server_id: all.iter().find_map(|options| options.server_id),
             takes_checkpoints,
             timeout: self.database.retry_timeout,
@@ -257,6 +274,10 @@ fn slot(text: &str) -> Option<String> {
 fn start(mode: &str, given: TableOptions<'_>) -> Result<LogStart> {
     Ok(match (mode, given.text(GTIDS), given.text(FILE).zip(given.value(OFFSET))) {
         ("earliest-offset", ..) => LogStart::Earliest,
+        ("timestamp", ..) => {
+            let missing = || Error::InvalidOption(format!("`timestamp` needs the option `{TIMESTAMP}`"));
+            LogStart::Timestamp(given.value(TIMESTAMP).ok_or_else(missing)?)
+        }
         ("committed-offset", ..) => LogStart::Committed,
         ("specific-offset", Some(gtids), _) => LogStart::AfterGtids(gtids.to_owned()),
         ("specific-offset", None, Some((file, offset))) => LogStart::Offset { file: file.to_owned(), offset },

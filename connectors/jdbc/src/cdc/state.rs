@@ -10,7 +10,7 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::table::Committable;
 
-use super::{backfill::AddedColumns, snapshot::SnapshotProgress};
+use super::{backfill::AddedColumns, checksums::ColumnChecksums, snapshot::SnapshotProgress};
 use crate::driver::change_log::LogPosition;
 
 /// The name of the only position. Its number is the version of the format.
@@ -22,6 +22,9 @@ pub struct ReaderState {
     pub log: LogPosition,
     /// By the id of the captured table.
     pub tables: Arc<BTreeMap<String, TableState>>,
+    /// By the same id. Only PostgreSQL's tables have them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub checksums: BTreeMap<Arc<str>, Arc<ColumnChecksums>>,
 }
 
 /// The state of one table in the database, as one declared table reads it.

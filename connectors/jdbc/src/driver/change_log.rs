@@ -71,6 +71,11 @@ pub trait ChangeLog: Send {
         None
     }
 
+    /// Returns the columns whose values `ALTER TABLE` may have changed since the last call, each with its table.
+    fn take_rewritten(&mut self) -> Vec<(usize, String)> {
+        Vec::new()
+    }
+
     /// Converts the columns that the driver has read in another type than the declared one.
     fn with_declared_types(&self, _table: usize, rows: RecordBatch) -> DriverResult<RecordBatch> {
         Ok(rows)
@@ -115,6 +120,8 @@ pub struct LogSettings {
     /// The name of a slot that only this job uses.
     pub default_slot: String,
     pub publication: String,
+    /// Whether the job may create the publication and add tables to it.
+    pub may_publish: bool,
     /// The first id of `server-id`.
     pub server_id: Option<u32>,
     pub takes_checkpoints: bool,
@@ -133,6 +140,8 @@ pub enum LogStart {
         offset: u64,
     },
     AfterGtids(String),
+    /// Milliseconds since the Unix epoch.
+    Timestamp(u64),
 }
 
 /// A table in the database that a declared table reads.
@@ -215,6 +224,9 @@ pub struct PgAttribute {
     pub modifier: i32,
     /// The transaction that has last altered the column.
     pub xmin: u32,
+    /// Whether older rows lack the column's default. Any rewrite of the table clears that, and so changes `xmin`.
+    #[serde(default)]
+    pub has_missing: bool,
 }
 
 /// A column as the server has described it.

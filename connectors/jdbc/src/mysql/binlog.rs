@@ -22,7 +22,12 @@ use crate::{
 /// A quiet server sends its position this often.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// The first event of a file follows its magic number.
-const FIRST_OFFSET: u64 = 4;
+pub const FIRST_OFFSET: u64 = 4;
+pub const MARIADB_GTID_EVENT: u8 = 162;
+/// How long a server may send not even a heartbeat.
+pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The rows of one `SHOW BINLOG EVENTS`.
+const EVENTS_LISTED: u32 = 1_000;
 
 /// Each variable with the value that is needed. A server may lack the variable.
 const REQUIRED: [(&str, &str); 5] = [
@@ -235,7 +240,8 @@ impl BinlogServer {
                         format!("SELECT GTID_SUBSET({}, @@GLOBAL.gtid_executed)", string(&gtids.to_string()));
                     first(client, &sql).await?.as_deref() == Some("1")
                 }
-                None => return Ok(false),
+                None if self.get("gtid_mode").starts_with("ON") => return Ok(false),
+                None => self.has_committed_anonymous(client, at).await?,
             };
             if is_visible {
                 return Ok(true);
@@ -247,6 +253,33 @@ impl BinlogServer {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns whether all transactions without GTIDs before `at` have committed. The server counts those that it
+    /// has logged and not committed, and it commits in the order of the log.
+    async fn has_committed_anonymous(&self, client: &mut Client, at: &BinlogOffset) -> DriverResult<bool> {
+        let end = self.end(client).await?;
+        // A file ends only when all its transactions have committed.
+        if end.file != at.file {
+            return Ok(true);
+        }
+        let status = client.query("SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'").await?;
+        let mut unexplained = number(&status.concat(), 1);
+        let mut offset = at.offset;
+        // A busy server never counts zero. Those that were logged between `at` and the count are the last to commit.
+        while unexplained > 0 && offset < end.offset {
+            let sql =
+                format!("SHOW BINLOG EVENTS IN {} FROM {offset} LIMIT {EVENTS_LISTED}", string(&at.file));
+            let events = client.query(&sql).await.map_err(with_advice)?;
+            let begins_transaction = |event: &&Vec<Option<String>>| {
+                number(event, 1) < end.offset
+                    && event.get(2).and_then(Option::as_deref) == Some("Anonymous_Gtid")
+            };
+            unexplained = unexplained.saturating_sub(events.iter().filter(begins_transaction).count() as u64);
+            let next = events.iter().map(|event| number(event, 4)).max();
+            offset = next.filter(|next| *next > offset).unwrap_or(end.offset);
+        }
+        Ok(unexplained == 0)
     }
 
     /// Turns a connection into the stream of the events from a position.
@@ -290,6 +323,10 @@ async fn visible_end(client: &mut Client) -> DriverResult<BinlogOffset> {
     let rows = client.query("SHOW STATUS LIKE 'binlog\\_snapshot\\_%'").await?;
     let value = |row: usize| rows.get(row).and_then(|row| row.get(1).cloned().flatten()).unwrap_or_default();
     Ok(BinlogOffset { file: value(0), offset: value(1).parse().unwrap_or(0) })
+}
+
+fn number(row: &[Option<String>], position: usize) -> u64 {
+    row.get(position).and_then(|text| text.as_ref()?.parse().ok()).unwrap_or(0)
 }
 
 async fn first(client: &mut Client, sql: &str) -> DriverResult<Option<String>> {

@@ -13,7 +13,7 @@ use mysql_async::{
 use tokio::time::timeout;
 
 use super::{
-    binlog::{BinlogOffset, BinlogServer, with_advice},
+    binlog::{BinlogOffset, BinlogServer, MARIADB_GTID_EVENT, SILENCE_MAX, with_advice},
     client::Client,
     describe,
     error::{closed, permanent},
@@ -31,13 +31,10 @@ use crate::driver::{
     },
 };
 
-const MARIADB_GTID_EVENT: u8 = 162;
 /// The flag of MariaDB's GTID event for a statement that no commit follows.
 const STANDALONE: u8 = 1;
 const MARIADB_COMPRESSED_EVENTS: std::ops::RangeInclusive<u8> = 165..=171;
 const CHECKSUM_BYTES: usize = 4;
-/// How long a server may send not even a heartbeat.
-const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The events since the last commit.
 #[derive(Default)]
@@ -103,7 +100,7 @@ impl MySqlLog {
                 stored.unwrap_or(TableDefinition { columns, is_assumed, ..TableDefinition::default() });
             tables.push(BinlogTable::open(&mut client, &url, table, definition).await?);
         }
-        if restored.is_some() && !server.is_mariadb() {
+        if (restored.is_some() || settings.start == LogStart::Latest) && !server.is_mariadb() {
             server.await_visible(&mut client, &offset, gtids.as_ref(), settings.timeout).await?;
         }
         let mut log = Self {

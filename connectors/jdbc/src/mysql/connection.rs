@@ -8,12 +8,13 @@ use futures::stream::BoxStream;
 use tokio::sync::Mutex;
 
 use super::{
-    change_log::MySqlLog, client::Client, connect::connect, describe, read, url::Url, write::Statement,
+    binlog_search, change_log::MySqlLog, client::Client, connect::connect, describe, read, url::Url,
+    write::Statement,
 };
 use crate::{
     driver::{
         Connection, DriverResult, Select,
-        change_log::{ChangeLog, OpenLog},
+        change_log::{ChangeLog, LogStart, OpenLog},
     },
     schema::{Column, Mapped, Table, TableName, Target},
 };
@@ -90,8 +91,16 @@ impl Connection for MySqlConnection {
     }
 
     async fn open_log(self: Box<Self>, request: OpenLog<'_>) -> DriverResult<Box<dyn ChangeLog>> {
+        let mut client = self.client.into_inner();
+        let mut settings = request.settings.clone();
+        if let (None, &LogStart::Timestamp(time_ms)) = (request.restored, &settings.start) {
+            let at =
+                binlog_search::offset_at(&mut client, || connect(&self.url), request.tables, time_ms).await?;
+            settings.start = LogStart::Offset { file: at.file, offset: at.offset };
+        }
+        let request = OpenLog { settings: &settings, ..request };
         let replica = connect(&self.url).await?;
-        Ok(Box::new(MySqlLog::open(self.client.into_inner(), replica, self.url, request).await?))
+        Ok(Box::new(MySqlLog::open(client, replica, self.url, request).await?))
     }
 
     async fn insert(&self, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {

@@ -24,6 +24,7 @@ mod logged_values;
 mod stated_type;
 mod logged_table;
 mod binlog;
+mod binlog_search;
 mod change_log;
 mod connection;
 mod connect;

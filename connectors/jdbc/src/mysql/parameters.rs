@@ -29,7 +29,7 @@ const IGNORED: &str = "\
     useJDBCCompliantTimezoneShift useLegacyDatetimeCode useLocalSessionState useLocalTransactionState \
     useMysqlMetadata useOldAliasMetadataBehavior useOnlyServerErrorMessages useReadAheadInput \
     useServerPrepStmts useStreamLengthsInPrepStmts useTimezone useUnbufferedInput useUnicode useUsageAdvisor \
-    yearIsDateType createDatabaseIfNotExist \
+    yearIsDateType createDatabaseIfNotExist charset \
     clientCertificateKeyStoreType keyStoreType trustCertificateKeyStoreType trustStoreType";
 
 /// Returns whether a parameter has no bearing on which rows are read or written, or on security.

@@ -17,7 +17,7 @@ use super::{
     replication::{ReplicationStream, StreamMessage},
     scan,
     slot::{self, lsn, refusal},
-    table_changes::{definition, loss},
+    table_changes::{definition, loss, rewritten_columns},
     types::EPOCH_US,
 };
 use crate::{
@@ -57,6 +57,7 @@ pub struct PostgresLog {
     catalog_checked: Instant,
     /// The tables that were replaced, which is reported once.
     replaced: Vec<usize>,
+    rewritten: Vec<(usize, String)>,
     held_bytes: Option<u64>,
 }
 
@@ -75,21 +76,25 @@ impl PostgresLog {
         }
         let mut tables = Vec::new();
         let mut definitions = BTreeMap::new();
-        for table in captured.iter_mut() {
+        let mut rewritten = Vec::new();
+        for (number, table) in captured.iter_mut().enumerate() {
             slot::check_identity(&session, table).await?;
             let current = definition(&session, &table.select.table.sql).await?;
             let published = PublishedTable::open(&session, table, current.oid).await?;
-            if let Some(stored) = restored.and_then(|at| at.tables.get(&table.id))
-                && let Some(what) =
+            if let Some(stored) = restored.and_then(|at| at.tables.get(&table.id)) {
+                let columns = rewritten_columns(&table.select, stored, &current);
+                rewritten.extend(columns.into_iter().map(|name| (number, name)));
+                if let Some(what) =
                     loss(&session, &settings.publication, &table.select, stored, &current).await?
-            {
-                let found = table.policy.found(format!("{} {what}", table.select.table.sql));
-                found.map_err(|error| refusal(error.to_string()))?;
+                {
+                    let found = table.policy.found(format!("{} {what}", table.select.table.sql));
+                    found.map_err(|error| refusal(error.to_string()))?;
+                }
             }
             definitions.insert(table.id.clone(), current);
             tables.push(published);
         }
-        let is_new = slot::publish(&session, &settings.publication, captured, version).await?;
+        let is_new = slot::publish(&session, settings, captured, version).await?;
         let (name, offset) = slot::prepare(&session, &mut replication, settings, restored, is_new).await?;
         let is_added = |id: &String| restored.is_none_or(|at| !at.tables.contains_key(id));
         if definitions.keys().any(is_added) {
@@ -116,6 +121,7 @@ impl PostgresLog {
             mark: 0,
             catalog_checked: Instant::now(),
             replaced: Vec::new(),
+            rewritten,
         })
     }
 
@@ -222,6 +228,8 @@ impl PostgresLog {
             self.replaced.extend((what == REPLACED).then_some(number));
         }
         if current != *known && current.oid == known.oid {
+            let columns = rewritten_columns(&table.select, known, &current);
+            self.rewritten.extend(columns.into_iter().map(|name| (number, name)));
             changes.altered.push(number);
             Arc::make_mut(&mut self.position.tables).insert(table.id.clone(), current);
         }
@@ -291,6 +299,10 @@ impl ChangeLog for PostgresLog {
 
     async fn query(&mut self, sql: &str) -> DriverResult<Vec<Vec<Option<String>>>> {
         self.session.rows(sql).await
+    }
+
+    fn take_rewritten(&mut self) -> Vec<(usize, String)> {
+        std::mem::take(&mut self.rewritten)
     }
 
     fn held_bytes(&self) -> Option<u64> {

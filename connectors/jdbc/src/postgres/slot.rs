@@ -74,7 +74,7 @@ pub async fn check_rights(
         check_identity(session, table).await?;
     }
     session.run("BEGIN").await?;
-    let published = publish(session, &settings.publication, tables, version).await;
+    let published = publish(session, settings, tables, version).await;
     session.run("ROLLBACK").await?;
     published?;
     let sql = format!(
@@ -128,10 +128,11 @@ pub async fn has_deferrable_key(session: &Session, table: &str) -> DriverResult<
 /// Adds the tables that the publication lacks. Returns whether it had to be created.
 pub async fn publish(
     session: &Session,
-    name: &str,
+    settings: &LogSettings,
     tables: &[CapturedTable],
     version: u32,
 ) -> DriverResult<bool> {
+    let name = &settings.publication;
     let quoted = Postgres.quote(name);
     let find = format!(
         "SELECT pubinsert AND pubupdate AND pubdelete FROM pg_catalog.pg_publication WHERE pubname = {}",
@@ -139,7 +140,7 @@ pub async fn publish(
     );
     let is_new = session.text(&find).await?.is_none();
     let with = if version >= PARTITION_ROOT_VERSION { " WITH (publish_via_partition_root)" } else { "" };
-    ensure(session, &find, &format!("CREATE PUBLICATION {quoted}{with}")).await?;
+    ensure(session, &find, &format!("CREATE PUBLICATION {quoted}{with}"), settings.may_publish).await?;
     for table in tables {
         // Versions before 15 have no row filters.
         let find = format!(
@@ -150,16 +151,20 @@ pub async fn publish(
             string(&table.name.name)
         );
         let sql = &table.select.table.sql;
-        ensure(session, &find, &format!("ALTER PUBLICATION {quoted} ADD TABLE {sql}")).await?;
+        ensure(session, &find, &format!("ALTER PUBLICATION {quoted} ADD TABLE {sql}"), settings.may_publish)
+            .await?;
     }
     Ok(is_new)
 }
 
 /// Runs `statement` unless `find` has a row, which must then be true.
-async fn ensure(session: &Session, find: &str, statement: &str) -> DriverResult<()> {
+async fn ensure(session: &Session, find: &str, statement: &str, may_run: bool) -> DriverResult<()> {
     let outcome = match session.text(find).await? {
         Some(_) => Ok(()),
-        None => session.run(statement).await.map(drop),
+        None if may_run => session.run(statement).await.map(drop),
+        None => {
+            Err(DriverError::new(ErrorKind::Denied, "`debezium.publication.autocreate.mode` is `disabled`"))
+        }
     };
     // Another job may have run the same statement. Within a transaction, no query follows an error.
     let found = match session.text(find).await {

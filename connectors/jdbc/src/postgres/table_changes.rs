@@ -35,17 +35,18 @@ const TREE: &str = "
 /// Returns what the table that has this name looks like now.
 pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDefinition> {
     let tree = session.rows(&TREE.replace("$1", &string(table))).await?;
-    let oid = tree.first().map_or(0, |row| number(row, 0));
+    let oid = tree.first().map_or(0, |row| parsed(row, 0));
     let sql = format!(
-        "SELECT attname, attnum, atttypid, atttypmod, xmin FROM pg_catalog.pg_attribute \
-         WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+        "SELECT attname, attnum, atttypid, atttypmod, xmin, to_json(a) ->> 'atthasmissing' \
+         FROM pg_catalog.pg_attribute AS a WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
     );
     let attribute = |row: Vec<Option<String>>| PgAttribute {
         name: row.first().cloned().flatten().unwrap_or_default(),
-        number: number(&row, 1),
-        type_id: number(&row, 2),
-        modifier: number(&row, 3),
-        xmin: number(&row, 4),
+        number: parsed(&row, 1),
+        type_id: parsed(&row, 2),
+        modifier: parsed(&row, 3),
+        xmin: parsed(&row, 4),
+        has_missing: parsed(&row, 5),
     };
     let with_labels = |row: Vec<Option<String>>| {
         let mut texts = row.into_iter().map(Option::unwrap_or_default);
@@ -56,14 +57,14 @@ pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDef
     Ok(TableDefinition {
         oid,
         columns: enums.into_iter().map(with_labels).collect(),
-        partitions: tree.iter().skip(1).map(|row| number(row, 0)).collect(),
+        partitions: tree.iter().skip(1).map(|row| parsed(row, 0)).collect(),
         attributes: session.rows(&sql).await?.into_iter().map(attribute).collect(),
-        files: tree.iter().map(|row| (number(row, 0), number(row, 1))).collect(),
+        files: tree.iter().map(|row| (parsed(row, 0), parsed(row, 1))).collect(),
         ..TableDefinition::default()
     })
 }
 
-fn number<T: FromStr + Default>(row: &[Option<String>], position: usize) -> T {
+fn parsed<T: FromStr + Default>(row: &[Option<String>], position: usize) -> T {
     row.get(position).and_then(|text| text.as_ref()?.parse().ok()).unwrap_or_default()
 }
 
@@ -120,18 +121,14 @@ fn changed_values(
     known: &TableDefinition,
     current: &TableDefinition,
 ) -> Option<&'static str> {
-    let earlier = |new: &PgAttribute| known.attributes.iter().find(|old| old.name == new.name);
-    let has_same_type =
-        |old: &PgAttribute, new: &PgAttribute| (old.type_id, old.modifier) == (new.type_id, new.modifier);
-    let is_rewritten =
-        known.files.iter().any(|(id, file)| current.files.get(id).is_some_and(|now| now != file));
-    let has_other_cause =
-        current.attributes.iter().any(|new| earlier(new).is_none_or(|old| !has_same_type(old, new)));
+    let is_rewritten = is_rewritten(known, current);
+    let has_other_cause = current
+        .attributes
+        .iter()
+        .any(|new| find(known, &new.name).is_none_or(|old| !has_same_type(old, new)));
     let sql_type =
         |of: &PgAttribute| inferred(&Type::from_oid(of.type_id).unwrap_or(Type::TEXT), of.modifier);
-    let is_read = |new: &&PgAttribute| select.columns.iter().any(|mapped| mapped.column.name == new.name);
-    current.attributes.iter().filter(is_read).find_map(|new| {
-        let old = earlier(new)?;
+    read_columns(select, known, current).find_map(|(old, new)| {
         let is_converted = match (sql_type(old), sql_type(new)) {
             _ if old.number != new.number => return Some(ADDED_AGAIN),
             _ if has_same_type(old, new)
@@ -140,13 +137,57 @@ fn changed_values(
                 return Some(RENAMED_LABEL);
             }
             // Only `USING` makes the server rewrite a column for its own type.
-            _ if has_same_type(old, new) => is_rewritten && old.xmin != new.xmin && !has_other_cause,
+            _ if has_same_type(old, new) => {
+                is_rewritten
+                    && old.xmin != new.xmin
+                    && !has_other_cause
+                    && !(old.has_missing && is_number_or_string(new))
+            }
             (from, to) if from == to => is_rewritten && !is_longer(old, new),
             // The log has the text of a `real`, which stands for another `double precision`.
             (from, to) => from == SqlType::Float || !to.holds(&from),
         };
         is_converted.then_some(CONVERTED)
     })
+}
+
+/// Returns the columns that were altered while the table was rewritten, with or without a `USING`.
+pub fn rewritten_columns(select: &Select, known: &TableDefinition, current: &TableDefinition) -> Vec<String> {
+    if !is_rewritten(known, current) {
+        return Vec::new();
+    }
+    let altered = read_columns(select, known, current).filter(|(old, new)| {
+        old.xmin != new.xmin && !(old.has_missing && has_same_type(old, new) && !is_number_or_string(new))
+    });
+    altered.map(|(_, new)| new.name.clone()).collect()
+}
+
+/// Only these have checksums, which tell a `USING` from the filling in of a default.
+fn is_number_or_string(column: &PgAttribute) -> bool {
+    [Type::INT2, Type::INT4, Type::INT8, Type::NUMERIC, Type::VARCHAR, Type::TEXT]
+        .iter()
+        .any(|known| known.oid() == column.type_id)
+}
+
+/// Returns each column of `select` as it was and as it is.
+fn read_columns<'a>(
+    select: &'a Select,
+    known: &'a TableDefinition,
+    current: &'a TableDefinition,
+) -> impl Iterator<Item = (&'a PgAttribute, &'a PgAttribute)> {
+    select.columns.iter().filter_map(|it| find(known, &it.column.name).zip(find(current, &it.column.name)))
+}
+
+fn find<'a>(table: &'a TableDefinition, name: &str) -> Option<&'a PgAttribute> {
+    table.attributes.iter().find(|column| column.name == name)
+}
+
+fn has_same_type(old: &PgAttribute, new: &PgAttribute) -> bool {
+    (old.type_id, old.modifier) == (new.type_id, new.modifier)
+}
+
+fn is_rewritten(known: &TableDefinition, current: &TableDefinition) -> bool {
+    known.files.iter().any(|(id, file)| current.files.get(id).is_some_and(|now| now != file))
 }
 
 fn labels<'a>(table: &'a TableDefinition, column: &'a PgAttribute) -> impl Iterator<Item = &'a str> {

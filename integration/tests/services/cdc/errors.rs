@@ -114,6 +114,9 @@ async fn a_partition_that_brings_its_rows_fails_the_job() {
 async fn values_that_alter_table_converts_fail_the_job() {
     for (kind, table, change) in [
         (Kind::Postgres, "doubled", "ALTER v TYPE int USING v * 2"),
+        (Kind::Postgres, "in_cents", "ALTER v TYPE bigint USING v * 100"),
+        (Kind::Postgres, "renumbered", "ALTER id TYPE bigint USING id + 1"),
+        (Kind::Postgres, "extended", "ALTER v TYPE int USING -v, ADD w int"),
         (Kind::Postgres, "narrowed", "ALTER v TYPE smallint"),
         (Kind::Postgres, "renewed", "DROP v, ADD v int DEFAULT 7"),
         (Kind::MySql, "narrowed", "MODIFY v tinyint"),
@@ -201,6 +204,11 @@ async fn postgres_needs_old_rows_and_a_free_slot() {
     let server = Server::shared(Kind::Postgres);
     server.run("CREATE TABLE plain (id int PRIMARY KEY)").await;
     server.changes("", "plain", "").fails_with(&["ALTER TABLE plain REPLICA IDENTITY FULL", "upsert"]).await;
+    let unpublished = ", 'changelog-mode' = 'upsert', 'debezium.publication.autocreate.mode' = 'disabled'";
+    server
+        .changes("", "plain", unpublished)
+        .fails_with(&["`disabled`", "ask the administrator to run"])
+        .await;
     let slot = ", 'slot.name' = 'busy', 'connection.max-retry-timeout' = '10 s'";
     let _first = running(server, "contested", slot).await;
     server.changes("", "contested", slot).fails_with(&["slot `busy` is in use", "`slot.name`"]).await;

@@ -237,3 +237,21 @@ async fn a_target_that_cannot_follow_is_refused() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wider_type_with_other_values_stops_the_job() {
+    let source = Server::shared(Kind::Postgres);
+    for (prefix, change) in [
+        ("shifted", "ALTER n TYPE bigint USING CASE WHEN id = 77 THEN 0 ELSE n END"),
+        ("repriced", "ALTER price TYPE decimal(12,2) USING price + 0.01"),
+        ("replaced", "ALTER id TYPE bigint, ALTER v TYPE text USING replace(v, '199', '991')"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut replication = Replication::new(source, prefix, &lake(folder.path()), folder.path()).await;
+        let mut client = Client::embedded(Options::default()).await.unwrap();
+        let job = replication.start(&mut client, "").await;
+        replication.await_equal("a", &client, job).await;
+        replication.change(&format!("ALTER TABLE $_a {change}")).await;
+        assert_contains(&failure_of(&client, job).await, &["`ALTER TABLE` has converted"]);
+    }
+}

@@ -1,6 +1,9 @@
 //! Tables of every shape add up while they are changed, also during their snapshots.
 
-use thalweg_integration::wait;
+use thalweg_integration::{
+    mysql::{MySql, Product},
+    wait,
+};
 
 use super::{Changelog, KINDS, Kind, Server};
 
@@ -241,5 +244,73 @@ async fn a_reader_that_is_behind_decodes_rows_with_the_types_of_their_time() {
         signal("-CONT");
         changelog.becomes(&[r#"{"id":1,"e":"a","s":"a","n":1}"#, r#"{"id":2,"e":"a","s":"a","n":-1}"#]).await;
         server.assert_adds_up(&mut changelog, columns, "behind").await;
+    }
+}
+
+#[tokio::test]
+async fn postgres_rewrites_a_table_that_is_being_changed() {
+    let server = Server::shared(Kind::Postgres);
+    server.create("rewritten", "id int PRIMARY KEY, n int, price numeric(6,2), v varchar(9)").await;
+    let fill = "INSERT INTO rewritten VALUES (1, -7, -1.25, 'é'), (2, 0, NULL, ''), (3, NULL, 9, NULL);
+                ALTER TABLE rewritten ADD is_set boolean DEFAULT true, ADD d int DEFAULT 4";
+    server.run(fill).await;
+    let declared = "id BIGINT, n BIGINT, price DECIMAL(9, 4), v STRING, is_set BOOLEAN, d INT";
+    let mut changelog = server.changes(declared, "rewritten", "");
+    server.assert_adds_up(&mut changelog, declared, "rewritten").await;
+    for change in ["n TYPE bigint", "price TYPE numeric(9,4), ALTER v TYPE text", "id TYPE bigint"] {
+        let busy = format!(
+            "DO $$ BEGIN ALTER TABLE rewritten ALTER {change};
+               FOR i IN 1..1000 LOOP UPDATE rewritten SET n = n - 1, price = price + 1; COMMIT; END LOOP; END $$"
+        );
+        server.run(&busy).await;
+        server.assert_adds_up(&mut changelog, declared, "rewritten").await;
+    }
+    server.run("DELETE FROM rewritten").await;
+    changelog.becomes(&[]).await;
+}
+
+#[tokio::test]
+async fn a_snapshot_without_gtids_has_the_transaction_that_was_committing_at_its_start() {
+    let database = Box::new(MySql::start(Product::MySql, &["gtid-mode=OFF"]).unwrap());
+    let server = Server { kind: Kind::MySqlWithoutGtids, database };
+    server.create("t", "id int AUTO_INCREMENT PRIMARY KEY").await;
+    // Each transaction is in the log for a second before queries see it. With two writers, one always is.
+    server.run("SET GLOBAL sync_binlog = 1, binlog_group_commit_sync_delay = 1000000").await;
+    let inserts = "INSERT INTO t VALUES ();".repeat(6);
+    let start = async {
+        server.run("INSERT INTO t VALUES ()").await;
+        let changelog = server.changes("id INT", "t", "");
+        server.run(&inserts).await;
+        changelog
+    };
+    let (_, mut changelog) = tokio::join!(server.run(&inserts), start);
+    server.assert_adds_up(&mut changelog, "id INT", "t").await;
+}
+
+#[tokio::test]
+async fn a_job_starts_at_a_time_within_an_earlier_file_of_the_binlog() {
+    for server in [Kind::MySql, Kind::MariaDb].map(Server::start) {
+        server.create("t", "id int PRIMARY KEY").await;
+        let now = async || server.run("SELECT UNIX_TIMESTAMP()").await.parse::<u64>().unwrap();
+        let mut times = vec![0];
+        for change in
+            ["INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (2)", "FLUSH LOGS; INSERT INTO t VALUES (3)"]
+        {
+            server.run(change).await;
+            let next = now().await + 1;
+            wait::until("the next second", async || Ok(now().await >= next)).await.unwrap();
+            times.push(next);
+        }
+        let from = |seconds: u64| {
+            let start = format!(
+                ", 'scan.startup.mode' = 'timestamp', 'scan.startup.timestamp-millis' = '{seconds}999'"
+            );
+            server.changes("id INT", "t", &start)
+        };
+        let rows = [r#"{"id":1}"#, r#"{"id":2}"#, r#"{"id":3}"#];
+        for (first, seconds) in times[..3].iter().enumerate() {
+            from(*seconds).becomes(&rows[first..]).await;
+        }
+        from(times[3] + 86_400).fails_with(&["after the server's time"]).await;
     }
 }
