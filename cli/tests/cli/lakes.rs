@@ -310,6 +310,8 @@ fn a_catalog_takes_flinks_options() {
     }
     assert_refused(&site, &catalog("'hadoop.fs.defaultFS' = 'file:///other'"), "HADOOP_CONF_DIR");
     assert_refused(&site, &catalog("'catalog-type' = 'hadoop'"), "set only `catalog-type`");
+    let in_database = catalog("'jdbc.user' = 'alice'").replace("hadoop.HadoopCatalog", "jdbc.JdbcCatalog");
+    assert_refused(&site, &in_database, "JdbcCatalog` is not supported");
 }
 
 #[test]

@@ -288,6 +288,16 @@ pub fn add_catalog_properties(properties: &mut BTreeMap<String, String>, catalog
 }
 
 fn check_options(options: &BTreeMap<String, String>, own: &[OptionSpec]) -> Result<()> {
+    let given = TableOptions(options);
+    // First, because another kind of catalog has other options too.
+    if let Some(class) = given.text("catalog-impl")
+        && (given.contains_key("catalog-type") || ![HIVE_CLASS, HADOOP_CLASS, REST_CLASS].contains(&class))
+    {
+        return Err(Error::Unsupported(format!(
+            "option `catalog-impl` = `{class}` is not supported here: set only `catalog-type`, to `hive`, \
+             `hadoop` or `rest`; AWS Glue is a REST catalog"
+        )));
+    }
     let mut named = options.clone();
     let prefixes = [HEADER_PREFIX, DEFAULT_PREFIX, OVERRIDE_PREFIX, hadoop_conf_dir::PROPERTY_PREFIX];
     named.retain(|name, _| !prefixes.iter().any(|prefix| name.starts_with(prefix)));
@@ -298,14 +308,6 @@ fn check_connection(env: &Environment, given: TableOptions<'_>) -> Result<()> {
     s3::parse(given)?;
     hadoop_conf_dir::check(env, given)?;
     hadoop_conf_dir::check_properties(env, given)?;
-    if let Some(class) = given.text("catalog-impl")
-        && (given.contains_key("catalog-type") || ![HIVE_CLASS, HADOOP_CLASS, REST_CLASS].contains(&class))
-    {
-        return Err(Error::Unsupported(format!(
-            "option `catalog-impl` = `{class}` is not supported here: set only `catalog-type`, to `hive`, \
-             `hadoop` or `rest`; AWS Glue is a REST catalog"
-        )));
-    }
     if given.contains_key(BASE_NAMESPACE) && CatalogType::of(given) != CatalogType::Hadoop {
         return Err(Error::Unsupported(format!(
             "option `{BASE_NAMESPACE}` is only for a Hadoop catalog; name the database in full, such as `a.b`"
