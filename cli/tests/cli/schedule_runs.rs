@@ -127,6 +127,43 @@ fn a_rerun_does_not_publish_what_a_later_night_has_staged() {
 }
 
 #[test]
+fn a_rerun_doubles_no_rows_of_iceberg_or_delta_and_stages_them_again_after_a_later_night() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let iceberg = "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$SITE/lake',
+        'catalog-database' = 'd', 'catalog-table' = 'NAME'";
+    for (name, options) in [("iceberg", iceberg), ("delta", "'connector' = 'delta', 'path' = '$SITE/NAME'")] {
+        let declare = |table: &str| {
+            let options = options.replace("NAME", &format!("{name}_{table}"));
+            format!("CREATE TABLE {table} (a STRING) WITH ({options});")
+        };
+        let tables = ["log", "staged", "published"].map(declare).concat();
+        let apply = |logged: &str, flag: &str| {
+            let statements = "INSERT INTO log SELECT 'LOGGED'; INSERT OVERWRITE staged SELECT '${scheduled.date}';
+                CALL system.move_path('$SITE/ready', '$SITE/NAME'); INSERT INTO published SELECT a FROM staged;";
+            let statements = statements.replace("LOGGED", logged).replace("NAME", name);
+            site.write("load.sql", &format!("{tables} {statements}"));
+            schedule(&site, &["add", name, "load.sql", "--cron", "@daily", flag]);
+        };
+        apply("once", "--paused");
+        schedule(&site, &["backfill", name, "--from", DAY, "--to", "2024-03-02"]);
+        wait_for(&site, &["graph", name], "2 FAILED");
+        let rerun = ["rerun", name, "--failed", "--from", DAY, "--to", DAY];
+        apply("edited", "--replace");
+        schedule(&site, &rerun);
+        wait_for(&site, &["runs", name], "could double rows of `log`");
+
+        apply("once", "--replace");
+        site.write("ready", "");
+        schedule(&site, &rerun);
+        wait_for(&site, &["runs", name], "rerun    FINISHED");
+        let query = "SELECT a FROM log UNION ALL SELECT a FROM published ORDER BY a";
+        site.write("check.sql", &format!("{tables} {query}"));
+        assert_eq!(site.stdout(&["sql", "-o", "csv", "-f", "check.sql"]), format!("a\n{DAY}\nonce\nonce\n"));
+    }
+}
+
+#[test]
 fn a_notice_has_the_zone_that_its_schedule_inherits() {
     let site = Site::for_cluster();
     site.write("note.sh", "cat >> $SITE/notices");

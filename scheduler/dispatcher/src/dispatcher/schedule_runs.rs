@@ -25,6 +25,9 @@ use super::{
     script::{self, runner},
 };
 
+/// The connectors whose files have the job's id in their names, and exist as long as the table has their rows.
+const LISTED_CONNECTORS: [&str; 2] = ["filesystem", "hive"];
+
 /// The parsed script of a run.
 pub struct OpenedRun {
     script: Box<dyn Script>,
@@ -181,8 +184,14 @@ pub(super) fn complete_end(driver: &Driver, command: &mut Command) {
 /// Returns `None` if the job wrote no files, or if a leader change has lost their count.
 fn written_files(driver: &Driver, job: JobId) -> Option<WrittenFiles> {
     let outputs = driver.cluster.state.job(job)?.commit.as_ref()?;
-    let paths = outputs.iter().filter_map(|output| output.sink.table.options.get("path").cloned()).collect();
+    let (listed, others): (Vec<_>, Vec<_>) =
+        outputs.iter().partition(|output| LISTED_CONNECTORS.contains(&output.sink.table.connector()));
+    let has_keys = listed.is_empty() && others.iter().all(|it| !it.sink.table.primary_key.is_empty());
+    let paths = match others.iter().all(|output| output.committables.is_empty()) {
+        true => listed.iter().filter_map(|output| output.sink.table.options.get("path").cloned()).collect(),
+        false => Vec::new(),
+    };
     let progress = driver.cluster.progress(job).ok()?;
     let count = progress.vertices.iter().filter_map(|vertex| Some(vertex.written()?.1.files)).sum();
-    (count > 0).then(|| WrittenFiles { job: job.to_string(), paths, count })
+    (count > 0).then(|| WrittenFiles { job: job.to_string(), paths, count: if has_keys { 0 } else { count } })
 }

@@ -21,13 +21,41 @@ pub struct Repetition {
     pub rest: Vec<(StatementRecord, bool)>,
 }
 
+/// What remains of a statement's first execution.
+#[derive(Clone, Copy)]
+enum EarlierOutput {
+    /// It wrote no files, as to a database.
+    Unknown,
+    /// It wrote files that cannot be checked, as to Iceberg.
+    Unlisted {
+        has_key: bool,
+    },
+    Files {
+        written: u64,
+        existing: u64,
+    },
+}
+
+impl EarlierOutput {
+    fn of(record: &StatementRecord, existing: Option<&u64>) -> Self {
+        match record.files().filter(|_| record.decision().is_none()).zip(existing) {
+            None => Self::Unknown,
+            Some((files, _)) if files.paths.is_empty() => Self::Unlisted { has_key: files.count == 0 },
+            Some((files, &existing)) => Self::Files { written: files.count, existing },
+        }
+    }
+
+    fn has_lost_files(self) -> bool {
+        matches!(self, Self::Files { written, existing } if existing < written)
+    }
+}
+
 /// A statement that the failed run has finished, and whose definition is the same.
 struct Finished<'a> {
     statement: &'a JobStatement,
     /// Empty if an `IF` has left it out.
     writes: &'a [Write],
-    /// How many files it has written, and how many of them still exist.
-    files: Option<(u64, u64)>,
+    output: EarlierOutput,
     /// The index of the finished statement that has moved those files away.
     moved_by: Option<usize>,
 }
@@ -45,7 +73,7 @@ impl Repetition {
         let is_same = |(record, statement): &(&StatementRecord, &JobStatement)| {
             [statement.definition, statement.text, Fingerprint::UNKNOWN].contains(&record.definition())
         };
-        let files = |index: usize| Some((finished[index].files()?.count, *existing.get(index)?));
+        let output = |index: usize| EarlierOutput::of(&finished[index], existing.get(index));
         let first = finished.iter().zip(statements).take_while(is_same).count();
         let moved_by = |index: usize| {
             let [path] = &finished[index].files()?.paths[..] else { return None };
@@ -54,7 +82,7 @@ impl Repetition {
         };
         let unchanged = Vec::from_iter(statements[..first].iter().enumerate().map(|(index, statement)| {
             let writes = if finished[index].decision().is_some() { &[][..] } else { &statement.writes[..] };
-            Finished { statement, writes, files: files(index), moved_by: moved_by(index) }
+            Finished { statement, writes, output: output(index), moved_by: moved_by(index) }
         }));
         let repeated = repeated(&unchanged, &statements[first..], is_overtaken);
         check_moves(&unchanged, &repeated)?;
@@ -67,15 +95,17 @@ impl Repetition {
                 Some(it) => (repeated[index] && it.moved_by.is_none()).then_some(index),
                 None => earlier[index - first].map(|at| first + at),
             };
-            let lost = record.filter(|at| files(*at).is_some_and(|(written, left)| left < written));
+            let lost = record.filter(|at| output(*at).has_lost_files());
             if let Some(written) = lost.and_then(|at| finished[at].files()) {
                 let has_run = |at: &usize| *at >= first || finished[*at].decision().is_none();
                 let later = (index + 1..started).filter(has_run).filter_map(|at| statements.get(at));
                 check_lost_files(writer, &written.paths, later)?;
             }
         }
-        let later = statements[first..].iter().zip(earlier.into_iter().map(|at| files(first + at?)));
-        check_appends(again.map(|(it, _)| (it.statement, it.files)).chain(later))?;
+        let outputs =
+            earlier.into_iter().map(|at| at.map_or(EarlierOutput::Unknown, |at| output(first + at)));
+        let later = statements[first..].iter().zip(outputs);
+        check_appends(again.map(|(it, _)| (it.statement, it.output)).chain(later))?;
         let skipped = repeated.iter().take_while(|is_repeated| !**is_repeated).count();
         let record = |(index, statement): (usize, &JobStatement)| match repeated.get(index) {
             Some(false) => (finished[index].clone(), true),
@@ -90,10 +120,13 @@ impl Finished<'_> {
         self.writes.iter().find(|write| write.name() == table).map(|write| write.mode)
     }
 
+    fn may_have_recreated(&self, table: &str) -> bool {
+        matches!(self.output, EarlierOutput::Unlisted { .. }) && self.statement.dropped.contains(table)
+    }
+
     /// Files that the script has moved are needed again only if the move is repeated.
     fn has_lost_files(&self, repeated: &[bool]) -> bool {
-        self.moved_by.is_none_or(|index| repeated[index])
-            && self.files.is_some_and(|(written, existing)| existing < written)
+        self.moved_by.is_none_or(|index| repeated[index]) && self.output.has_lost_files()
     }
 }
 
@@ -116,8 +149,8 @@ fn repeated(finished: &[Finished], remaining: &[JobStatement], is_overtaken: boo
             };
             // The rows of a database cannot be checked, but the other run has replaced those of a staging table.
             let was_staged_again = is_overtaken
-                && writers.iter().all(|(_, it, _)| it.files.is_none())
-                && writers.iter().any(|(.., write)| replaces(*write))
+                && writers.iter().all(|(_, it, _)| !matches!(it.output, EarlierOutput::Files { .. }))
+                && writers.iter().any(|(_, it, write)| replaces(*write) || it.may_have_recreated(table))
                 && running.iter().any(|statement| statement.names.contains(*table));
             was_staged_again
                 || writers[since..].iter().any(|(_, it, _)| it.has_lost_files(&repeated))
@@ -179,13 +212,12 @@ fn check_lost_files<'a>(
     }
 }
 
-/// Fails if a statement would append rows beside those that remain of its first execution. Each of the `executed`
-/// statements comes with the numbers of its written and its existing files.
+/// Fails if a statement would append rows beside those that remain of its first execution.
 fn check_appends<'a>(
-    executed: impl Iterator<Item = (&'a JobStatement, Option<(u64, u64)>)>,
+    executed: impl Iterator<Item = (&'a JobStatement, EarlierOutput)>,
 ) -> Result<(), String> {
     let mut replaced: Vec<(&Write, &JobStatement)> = Vec::new();
-    for (statement, files) in executed {
+    for (statement, output) in executed {
         for write in &statement.writes {
             let table = write.name();
             // A table of another database does not count, nor does a branch that may be left out.
@@ -193,9 +225,18 @@ fn check_appends<'a>(
                 (earlier.target.ends_with(&write.target) || write.target.ends_with(&earlier.target))
                     && statement.branches.starts_with(&by.branches)
             });
-            match (write.mode, files) {
+            match (write.mode, output) {
                 (WriteMode::Overwrite | WriteMode::Recreate, _) => replaced.push((write, statement)),
-                (WriteMode::Append, Some((written, existing @ 1..))) if !is_replaced => {
+                (WriteMode::Append, EarlierOutput::Unlisted { has_key: false }) if !is_replaced => {
+                    return Err(format!(
+                        "repeating the statement on line {} could double rows of `{table}`: undo any change to the \
+                         script or what it uses, or remove that run's rows and repeat the whole run with `backfill`",
+                        statement.line
+                    ));
+                }
+                (WriteMode::Append, EarlierOutput::Files { written, existing: existing @ 1.. })
+                    if !is_replaced =>
+                {
                     let (cause, remedy) = match existing < written {
                         true => ("the failed run's output is incomplete", "restore the missing files"),
                         false => ("the script or what it uses has changed", "undo the change"),
@@ -220,7 +261,7 @@ mod tests {
     use crate::schedules::{WrittenFiles, statements::tests::statements};
 
     /// Returns the lines that a rerun executes after the last has failed. `files` has a character for each
-    /// other line: how many of its two files exist, or `-` if it wrote none.
+    /// other line: how many of its two files exist, `-` if it wrote none, `i` for Iceberg, or `k` if with a key.
     fn lines(script: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
         lines_after_edit(script, script, files, is_overtaken)
     }
@@ -228,15 +269,15 @@ mod tests {
     fn lines_after_edit(old: &str, new: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
         let (old, statements) = (statements(old), statements(new));
         let existing = Vec::from_iter(files.chars().map(|it| it.to_digit(10).map(u64::from)));
-        let record = |(statement, existing): (&JobStatement, &Option<u64>)| {
-            let files = existing.map(|_| WrittenFiles {
+        let record = |(statement, kind): (&JobStatement, char)| {
+            let files = (kind != '-').then(|| WrittenFiles {
                 job: String::new(),
-                paths: vec!["hdfs://nn/s".to_owned()],
-                count: 2,
+                paths: Vec::from_iter(kind.is_ascii_digit().then(|| "hdfs://nn/s".to_owned())),
+                count: if kind == 'k' { 0 } else { 2 },
             });
             StatementRecord::Plain(statement.definition).with(files)
         };
-        let finished = Vec::from_iter(old.iter().zip(&existing).map(record));
+        let finished = Vec::from_iter(old.iter().zip(files.chars()).map(record));
         let existing = Vec::from_iter(existing.iter().map(|it| it.unwrap_or(0)));
         let Repetition { skipped, rest } = Repetition::of(&finished, &existing, &statements, is_overtaken)?;
         let executed = statements[skipped..].iter().zip(rest).filter(|(_, (_, is_kept))| !is_kept);
@@ -279,6 +320,15 @@ mod tests {
             assert_eq!(lines(&script, files, true).unwrap(), overtaken, "{stage}");
             assert_eq!(lines(&script, files, false).unwrap(), overtaken[overtaken.len() - 1..], "{stage}");
         }
+    }
+
+    #[test]
+    fn a_table_that_the_script_drops_is_not_read_with_another_runs_rows() {
+        let script = "DROP TABLE s;INSERT INTO s SELECT 1;INSERT INTO t SELECT * FROM s";
+        assert_eq!(lines(script, "i", false), Ok(vec![3]));
+        assert_eq!(lines(script, "k", true), Ok(vec![2, 3]));
+        assert!(lines(script, "i", true).unwrap_err().contains("could double rows of `s`"));
+        assert_eq!(lines(&script.replace("DROP TABLE s", "DROP TABLE u"), "i", true), Ok(vec![3]));
     }
 
     #[test]

@@ -146,8 +146,9 @@ pub enum StatementRecord {
 pub struct WrittenFiles {
     /// A text, because an untagged enum cannot hold a number of 128 bits.
     pub job: String,
-    /// The paths of the tables.
+    /// The paths of the tables. Empty if a listing does not show whose rows they have, as in Iceberg or Delta.
     pub paths: Vec<String>,
+    /// Without paths, 0 means that the tables have keys, so that a second insert may replace the first's rows.
     pub count: u64,
 }
 

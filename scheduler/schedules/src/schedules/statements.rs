@@ -30,6 +30,8 @@ pub struct JobStatement {
     /// Its names and those of the definitions.
     pub(super) names: BTreeSet<String>,
     pub(super) writes: Vec<Write>,
+    /// Those of its targets that the script drops before it, which may or may not delete their rows.
+    pub(super) dropped: BTreeSet<String>,
     moved_files: MovedFiles,
     /// The `IF` or `ELSE` of each branch around it, numbered in the script's order.
     pub(super) branches: Vec<usize>,
@@ -148,12 +150,18 @@ impl JobStatement {
         }
         // HiveQL's DDL moves and deletes the files of tables.
         let changes_rows = |write: &&Write| write.mode != WriteMode::Ddl || description.is_hiveql;
+        let drops = scope.declarations.iter().filter(|(_, declaration)| declaration.action == Action::Drop);
         JobStatement {
             text: Fingerprint::of(&own),
             definition: Fingerprint::of(&definition),
             line,
             names,
             writes: description.writes.iter().filter(changes_rows).cloned().collect(),
+            dropped: drops
+                .flat_map(|(_, drop)| declared_names(drop))
+                .filter(|name| description.writes.iter().any(|write| write.name() == *name))
+                .map(str::to_owned)
+                .collect(),
             moved_files: description.moved_files.clone(),
             branches: scope.branches.clone(),
         }
@@ -228,7 +236,8 @@ pub(super) mod tests {
     ) -> Vec<JobStatement> {
         let statement = |(text, line): (&str, u64)| ScriptStatement {
             text: text.to_owned(),
-            makes_job: !(text.starts_with("CREATE") || text == "END IF") || text.starts_with("CREATE OR"),
+            makes_job: !(text.starts_with("CREATE") || text.starts_with("DROP") || text == "END IF")
+                || text.starts_with("CREATE OR"),
             is_query: false,
             line,
         };
@@ -254,6 +263,7 @@ pub(super) mod tests {
             ("REPLACE TABLE ", WriteMode::Recreate),
             ("CREATE TABLE ", WriteMode::Ddl),
             ("CREATE VIEW ", WriteMode::Ddl),
+            ("DROP TABLE ", WriteMode::Ddl),
         ] {
             let names = plain.split(words).skip(1).filter_map(|rest| rest.split(' ').next());
             writes.extend(
@@ -263,6 +273,7 @@ pub(super) mod tests {
         let action = match text {
             "IF" => Action::If,
             "END IF" => Action::EndIf,
+            _ if text.starts_with("DROP") => Action::Drop,
             _ => Action::Other,
         };
         let moved_files = match text.split('\'').collect::<Vec<_>>()[..] {
