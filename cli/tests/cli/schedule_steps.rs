@@ -303,6 +303,17 @@ fn the_next_run_waits_for_a_cancelled_command() {
 }
 
 #[test]
+fn frequent_cancellations_do_not_keep_commands_from_starting() {
+    let site = Site::for_cluster();
+    site.configure("security.user-code.enabled: true");
+    let _job_manager = site.start_server("jobmanager", &["jobmanager"]);
+    let _worker = site.start_server("worker", &["worker"]);
+    site.write("a.sql", "CALL system.run_command(ARRAY['sh', '-c', 'echo >> $SITE/starts; sleep 1000']);");
+    site.stdout(&["schedule", "add", "a", "a.sql", "--every", "5 s", "--overlap", "cancel-running"]);
+    wait_until("three commands", || read(&site, "starts"), |starts| starts.len() >= 3);
+}
+
+#[test]
 fn a_schedule_copies_what_hiveql_names_through_views_and_variables() {
     let site = Site::for_cluster();
     let _cluster = site.start_server("jobmanager", &JOB_MANAGER);

@@ -5,6 +5,7 @@ use std::{
     io,
     path::Path,
     process::Command,
+    sync::mpsc,
     time::{Duration, Instant},
 };
 
@@ -18,11 +19,13 @@ use thalweg_plan::step::CommandStep;
 use thalweg_subprocess::{CommandEnd, PAUSE_MAX, run_command};
 use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
 
+use crate::pool::run_blocking;
+
 /// How long a command runs without the worker's lease. The lease often expires during a leader change, and a
 /// command cannot wait for it as a sink does.
 const WITHOUT_LEASE_MAX: Duration = Duration::from_secs(20);
 
-/// Fails unless the command exits with 0. Dropping the future stops the command.
+/// Fails unless the command exits with 0. Dropping the future stops the command, and waits for that.
 pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt, lease: Lease) -> Result<()> {
     let name = format!("command `{}`", step.program);
     // A new leader deploys a task that it cannot find again, whatever the restart strategy says.
@@ -42,8 +45,12 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
 
     // The earlier attempt may be on a worker that is cut off, paused, or first one and then the other.
     let since_failure = if attempt.number > 0 { Some(Duration::ZERO) } else { step.since_failed_run };
-    if let Some(waited) = since_failure.filter(|_| !lease.takeover_delay.is_zero()) {
-        sleep((lease.takeover_delay + WITHOUT_LEASE_MAX + PAUSE_MAX).saturating_sub(waited)).await;
+    let stopped_after = lease.takeover_delay + WITHOUT_LEASE_MAX + PAUSE_MAX;
+    let wait = since_failure.and_then(|waited| stopped_after.checked_sub(waited));
+    if let Some(wait) = wait.filter(|_| !lease.takeover_delay.is_zero()) {
+        let seconds = wait.as_secs();
+        tracing::warn!(job = %attempt.job, "{name} waits {seconds} s, in case a lost worker still runs an earlier one");
+        sleep(wait).await;
     }
     lease.wait().await;
 
@@ -51,6 +58,9 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
     let timeout = step.timeout;
     let logged_name = name.clone();
     let span = tracing::warn_span!("command", job = %attempt.job);
+    let (running, stopped) = mpsc::channel();
+    // It is dropped after `ended`, which tells the thread to stop.
+    let _stopping = WaitOnDrop(stopped);
     let (report, ended) = oneshot::channel();
     spawn_blocking(move || {
         let start = Instant::now();
@@ -65,6 +75,7 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
         };
         let end = span.in_scope(|| run_command(&logged_name, command, &must_stop));
         drop(folder);
+        drop(running);
         let _ = report.send((end, is_cut_off.get()));
     });
     let (end, is_cut_off) =
@@ -89,6 +100,15 @@ pub(crate) async fn run(env: &Environment, step: &CommandStep, attempt: Attempt,
     };
     let printed = if last_lines.is_empty() { "" } else { " after printing: " };
     Err(failed(format!("{name} {what}{printed}{last_lines}")))
+}
+
+/// Keeps a cancelled task from ending before its command, because the schedule's next run starts then.
+struct WaitOnDrop(mpsc::Receiver<()>);
+
+impl Drop for WaitOnDrop {
+    fn drop(&mut self) {
+        let _ = run_blocking(|| self.0.recv());
+    }
 }
 
 fn command(step: &CommandStep, directory: &Path) -> Command {

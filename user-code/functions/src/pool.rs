@@ -198,12 +198,7 @@ impl Callable {
             self.pool.idle.lock().push(instance);
             Ok(result)
         };
-        let call = || unless_cancelled(&self.is_cancelled, call);
-        // Other tasks get this thread's slot meanwhile, so that a slow function holds up no other job.
-        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
-            _ => call(),
-        }
+        run_blocking(|| unless_cancelled(&self.is_cancelled, call))
     }
 
     /// Checks that an instance has returned `rows` results of the right type.
@@ -238,6 +233,14 @@ pub fn check_length(found: usize, rows: usize) -> Result<(), Error> {
 impl fmt::Debug for Callable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.pool.function.name)
+    }
+}
+
+/// Gives this thread's other tasks to another meanwhile, so that slow user code holds up no other job.
+pub(crate) fn run_blocking<T>(call: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
+        _ => call(),
     }
 }
 

@@ -181,6 +181,8 @@ pub struct Cluster {
     impersonates: bool,
     containers: Containers,
     departures: Departures,
+    /// When a worker was last lost, or this member was elected and so cannot know.
+    pub(super) worker_lost_at: Timestamp,
     undo_logs: UndoLogs,
     effects: Vec<Effect>,
 }
@@ -214,6 +216,7 @@ impl Cluster {
             impersonates: false,
             containers: Containers::default(),
             departures: Departures::default(),
+            worker_lost_at: Timestamp(0),
             undo_logs: UndoLogs::default(),
             effects: Vec::new(),
         }

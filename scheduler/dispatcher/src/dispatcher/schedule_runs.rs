@@ -36,10 +36,14 @@ pub struct OpenedRun {
 }
 
 /// Starts parsing a run's script, or postpones the run if too many jobs are waiting or running.
-pub(super) fn open(driver: &mut Driver, start: Start) {
+pub(super) fn open(driver: &mut Driver, mut start: Start) {
     if driver.cluster.open_jobs() >= driver.open_jobs_max {
         return driver.cluster.postpone_run(&start, (driver.wall_clock)());
     }
+    // A job ends after its command, unless its worker was lost. So a later failure has left no command behind.
+    let since_loss_ms = driver.clock.now().since_ms(driver.cluster.worker_lost_at);
+    let lost_at = Timestamp((driver.wall_clock)().0.saturating_sub(since_loss_ms));
+    start.last_failure = start.last_failure.map(|failed_at| failed_at.min(lost_at));
     let (planner, planning, inbox) = (driver.planner.clone(), driver.planning.clone(), driver.inbox.clone());
     let (cluster, slots) = (driver.options.clone(), driver.cluster.resources.planning_slots());
     let catalogs = driver.cluster.state.catalogs().current().clone();

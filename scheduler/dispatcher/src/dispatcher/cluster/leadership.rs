@@ -64,6 +64,7 @@ impl Cluster {
         self.step_down();
         self.role =
             Role::Reconciling { missing: self.state.workers().clone(), until: now.after(RECONCILE_TIMEOUT) };
+        self.worker_lost_at = now;
         self.update_queues(now);
         self.claim_fleet();
         let ended = self.state.jobs().filter(|(_, record)| record.end.is_some()).map(|(job, _)| job);
@@ -196,6 +197,7 @@ impl Cluster {
         self.role = Role::Leader;
         for worker in missing {
             tracing::warn!(%worker, "a worker did not register with the new leader in time; restarting its tasks");
+            self.worker_lost_at = now;
             self.propose(Command::WorkerLeft { worker });
         }
         for job in self.masters.keys().copied().collect::<Vec<_>>() {

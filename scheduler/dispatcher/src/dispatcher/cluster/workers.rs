@@ -204,6 +204,7 @@ impl Cluster {
 
     pub(super) fn worker_lost(&mut self, worker: WorkerId, reason: String, now: Timestamp) {
         tracing::info!(%worker, reason, "a worker is gone");
+        self.worker_lost_at = now;
         self.propose(Command::WorkerLeft { worker: worker.clone() });
         self.deployments.remove(&worker);
         // If the worker has just registered again, the session is its new one and must stay open.
