@@ -164,6 +164,26 @@ fn a_rerun_doubles_no_rows_of_iceberg_or_delta_and_stages_them_again_after_a_lat
 }
 
 #[test]
+fn a_rerun_creates_a_catalogs_staging_table_again_after_a_later_night() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let lake =
+        "CREATE CATALOG l WITH ('type' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$SITE/lake');
+        USE CATALOG l; CREATE TABLE IF NOT EXISTS published (a STRING);";
+    let statements = "DROP TABLE IF EXISTS staged; CREATE TABLE staged AS SELECT '${scheduled.date}' AS a;
+        CALL system.move_path('$SITE/ready', '$SITE/done'); INSERT INTO published SELECT a FROM staged;";
+    site.write("load.sql", &format!("{lake} {statements}"));
+    schedule(&site, &["add", "load", "load.sql", "--cron", "@daily", "--paused"]);
+    schedule(&site, &["backfill", "load", "--from", DAY, "--to", "2024-03-02"]);
+    wait_for(&site, &["graph"], "2 FAILED");
+    site.write("ready", "");
+    schedule(&site, &["rerun", "load", "--failed", "--from", DAY, "--to", DAY]);
+    wait_for(&site, &["runs", "load"], "rerun    FINISHED");
+    site.write("check.sql", &format!("{lake} SELECT a FROM published"));
+    assert_eq!(site.stdout(&["sql", "-o", "csv", "-f", "check.sql"]), format!("a\n{DAY}\n"));
+}
+
+#[test]
 fn a_notice_has_the_zone_that_its_schedule_inherits() {
     let site = Site::for_cluster();
     site.write("note.sh", "cat >> $SITE/notices");

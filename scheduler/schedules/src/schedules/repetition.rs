@@ -9,7 +9,7 @@ use thalweg_graph::statement::{Write, WriteMode};
 
 use super::{
     run::{Fingerprint, StatementRecord},
-    statements::JobStatement,
+    statements::{DropEffect, JobStatement},
 };
 
 /// What an attempt does with the job statements of its script.
@@ -42,6 +42,18 @@ impl EarlierOutput {
             None => Self::Unknown,
             Some((files, _)) if files.paths.is_empty() => Self::Unlisted { has_key: files.count == 0 },
             Some((files, &existing)) => Self::Files { written: files.count, existing },
+        }
+    }
+
+    fn is_unlisted(self) -> bool {
+        matches!(self, Self::Unlisted { .. })
+    }
+
+    /// Returns how the statement with this output has changed a table.
+    fn mode(self, statement: &JobStatement, write: &Write) -> WriteMode {
+        match statement.dropped.get(write.name()) {
+            Some(DropEffect::Recreates) if self.is_unlisted() => WriteMode::Recreate,
+            _ => write.mode,
         }
     }
 
@@ -86,6 +98,9 @@ impl Repetition {
         }));
         let repeated = repeated(&unchanged, &statements[first..], is_overtaken);
         check_moves(&unchanged, &repeated)?;
+        if is_overtaken {
+            check_staging(&unchanged, &repeated, statements)?;
+        }
         let again = unchanged.iter().zip(&repeated).filter(|(_, is_repeated)| **is_repeated);
         let earlier = predecessors(&finished[first..], &statements[first..]);
         // The statement that has failed may have moved files too. After an edit, its place is unknown.
@@ -117,17 +132,20 @@ impl Repetition {
 
 impl Finished<'_> {
     fn write_to(&self, table: &str) -> Option<WriteMode> {
-        self.writes.iter().find(|write| write.name() == table).map(|write| write.mode)
-    }
-
-    fn may_have_recreated(&self, table: &str) -> bool {
-        matches!(self.output, EarlierOutput::Unlisted { .. }) && self.statement.dropped.contains(table)
+        self.writes
+            .iter()
+            .find(|write| write.name() == table)
+            .map(|write| self.output.mode(self.statement, write))
     }
 
     /// Files that the script has moved are needed again only if the move is repeated.
     fn has_lost_files(&self, repeated: &[bool]) -> bool {
         self.moved_by.is_none_or(|index| repeated[index]) && self.output.has_lost_files()
     }
+}
+
+fn replaces(write: WriteMode) -> bool {
+    matches!(write, WriteMode::Overwrite | WriteMode::Recreate)
 }
 
 fn repeated(finished: &[Finished], remaining: &[JobStatement], is_overtaken: bool) -> Vec<bool> {
@@ -141,17 +159,18 @@ fn repeated(finished: &[Finished], remaining: &[JobStatement], is_overtaken: boo
             let writers =
                 finished.iter().enumerate().filter_map(|(index, it)| Some((index, it, it.write_to(table)?)));
             let writers: Vec<_> = writers.collect();
-            let replaces = |write: WriteMode| matches!(write, WriteMode::Overwrite | WriteMode::Recreate);
             // Unless the script fills the table anew, only the statements since its last rewrite have files left.
             let since = match replaces(writers[0].2) {
                 true => 0,
                 false => writers.iter().rposition(|(.., write)| *write != WriteMode::Append).unwrap_or(0),
             };
-            // The rows of a database cannot be checked, but the other run has replaced those of a staging table.
+            // These rows cannot be checked, but the other run has replaced those of a staging table. Files may be read
+            // under another name.
             let was_staged_again = is_overtaken
                 && writers.iter().all(|(_, it, _)| !matches!(it.output, EarlierOutput::Files { .. }))
-                && writers.iter().any(|(_, it, write)| replaces(*write) || it.may_have_recreated(table))
-                && running.iter().any(|statement| statement.names.contains(*table));
+                && writers.iter().any(|(.., write)| replaces(*write))
+                && (writers.iter().any(|(_, it, _)| it.output.is_unlisted())
+                    || running.iter().any(|statement| statement.names.contains(*table)));
             was_staged_again
                 || writers[since..].iter().any(|(_, it, _)| it.has_lost_files(&repeated))
                 // A statement set writes several tables, and the DDL behind a repeated job may drop a table.
@@ -196,6 +215,42 @@ fn check_moves(finished: &[Finished], repeated: &[bool]) -> Result<(), String> {
     Ok(())
 }
 
+/// Fails if the rerun would read appended rows that another run may have removed, and cannot restore them alone.
+fn check_staging(finished: &[Finished], repeated: &[bool], all: &[JobStatement]) -> Result<(), String> {
+    let is_running = |index: &usize| repeated.get(*index) != Some(&false);
+    for (index, writer) in finished.iter().enumerate() {
+        for table in writer.writes.iter().map(Write::name) {
+            if finished[..=index].iter().any(|it| it.write_to(table).is_some_and(replaces)) {
+                continue;
+            }
+            let mode = |by: &JobStatement| by.writes.iter().find(|it| it.name() == table).map(|it| it.mode);
+            let is_emptied_later = all[finished.len()..].iter().filter_map(mode).any(replaces);
+            let may_be_replaced = match writer.output {
+                EarlierOutput::Unknown => is_emptied_later,
+                EarlierOutput::Unlisted { .. } => {
+                    is_emptied_later
+                        || writer.statement.dropped.contains_key(table)
+                        || all.iter().any(|statement| statement.deletes_path)
+                }
+                // Lost files are written again, but beside those of the other run unless the deletion is repeated.
+                EarlierOutput::Files { .. } => {
+                    writer.has_lost_files(repeated) && all[..index].iter().any(|it| it.deletes_path)
+                }
+            };
+            let mut running = (index + 1..all.len()).filter(is_running).map(|later| &all[later]);
+            let reader = running.find(|later| later.names.contains(table) && mode(later).is_none());
+            if let Some(reader) = reader.filter(|_| may_be_replaced) {
+                return Err(format!(
+                    "line {} reads `{table}`, whose rows another run may have replaced since: remove what this run \
+                     has added to other tables, and repeat the whole run with `backfill`",
+                    reader.line
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Fails if one of the `later` statements may have moved the files that `writer` has lost in `paths`.
 fn check_lost_files<'a>(
     writer: &JobStatement,
@@ -225,7 +280,7 @@ fn check_appends<'a>(
                 (earlier.target.ends_with(&write.target) || write.target.ends_with(&earlier.target))
                     && statement.branches.starts_with(&by.branches)
             });
-            match (write.mode, output) {
+            match (output.mode(statement, write), output) {
                 (WriteMode::Overwrite | WriteMode::Recreate, _) => replaced.push((write, statement)),
                 (WriteMode::Append, EarlierOutput::Unlisted { has_key: false }) if !is_replaced => {
                     return Err(format!(
@@ -323,12 +378,40 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_the_script_drops_is_not_read_with_another_runs_rows() {
-        let script = "DROP TABLE s;INSERT INTO s SELECT 1;INSERT INTO t SELECT * FROM s";
-        assert_eq!(lines(script, "i", false), Ok(vec![3]));
-        assert_eq!(lines(script, "k", true), Ok(vec![2, 3]));
-        assert!(lines(script, "i", true).unwrap_err().contains("could double rows of `s`"));
-        assert_eq!(lines(&script.replace("DROP TABLE s", "DROP TABLE u"), "i", true), Ok(vec![3]));
+    fn staged_rows_that_another_run_may_have_replaced_are_written_again_or_refused() {
+        let delete = "CALL system.delete_path('/s')";
+        let declared = "DROP TABLE s;CREATE TABLE s WITH ('connector' = 'delta')";
+        for (before, after, files, expected) in [
+            ("DROP TABLE s;CREATE TABLE s (a INT)", "", "i", Some(&[3, 4][..])),
+            ("DROP TABLE u", "", "i", Some(&[3])),
+            ("DROP TABLE s;INSERT INTO u SELECT 1", "", "-i", None),
+            ("DROP TABLE other.s", "", "i", None),
+            (declared, "", "i", None),
+            (declared, "", "2", Some(&[4])),
+            (delete, "", "-i", None),
+            (delete, "", "-0", None),
+            (delete, "", "-2", Some(&[3])),
+            ("DROP TABLE u", ";TRUNCATE TABLE s", "i", None),
+            ("DROP TABLE u", ";TRUNCATE TABLE s", "-", None),
+            ("DROP TABLE u", ";TRUNCATE TABLE s", "0", Some(&[2, 3, 4])),
+        ] {
+            let script = format!("{before};INSERT INTO s SELECT 1;INSERT INTO t SELECT * FROM s{after}");
+            match (lines(&script, files, true), expected) {
+                (Err(error), None) => assert!(error.contains("reads `s`, whose rows another run"), "{error}"),
+                (found, _) => assert_eq!(found.ok().as_deref(), expected, "{script} with {files}"),
+            }
+            assert!(lines(&script, files, false).is_ok(), "{script} with {files}");
+        }
+        let renamed = "INSERT OVERWRITE s SELECT 1;INSERT INTO t SELECT * FROM same_path";
+        assert_eq!(lines(renamed, "i", true), Ok(vec![1, 2]));
+    }
+
+    #[test]
+    fn an_edited_insert_into_iceberg_is_repeated_only_with_a_key() {
+        let old = "INSERT INTO s SELECT 1;INSERT INTO t SELECT 2";
+        let new = old.replace('1', "3");
+        assert_eq!(lines_after_edit(old, &new, "k", false), Ok(vec![1, 2]));
+        assert!(lines_after_edit(old, &new, "i", false).unwrap_err().contains("could double rows of `s`"));
     }
 
     #[test]

@@ -30,17 +30,29 @@ pub struct JobStatement {
     /// Its names and those of the definitions.
     pub(super) names: BTreeSet<String>,
     pub(super) writes: Vec<Write>,
-    /// Those of its targets that the script drops before it, which may or may not delete their rows.
-    pub(super) dropped: BTreeSet<String>,
+    /// Those of its targets that the script drops before it.
+    pub(super) dropped: BTreeMap<String, DropEffect>,
+    pub(super) deletes_path: bool,
     moved_files: MovedFiles,
     /// The `IF` or `ELSE` of each branch around it, numbered in the script's order.
     pub(super) branches: Vec<usize>,
+}
+
+/// What repeating a statement does to a table that the script has dropped before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DropEffect {
+    /// The `DROP` is repeated too, and a catalog creates the table anew.
+    Recreates,
+    /// The table may keep its rows, as when it is only a declaration, or another job follows the `DROP`.
+    Unknown,
 }
 
 /// What the statements of a script can refer to.
 struct Scope<'a> {
     /// The statements without jobs so far.
     declarations: Vec<(&'a str, &'a Description)>,
+    /// How many of them precede the last job.
+    before_last_job: usize,
     /// The tables and views of lasting catalogs, by the last part of their names.
     lasting: HashMap<String, Vec<&'a Object>>,
     options: &'a Options,
@@ -52,6 +64,21 @@ struct Scope<'a> {
 impl Scope<'_> {
     fn key(&self, name: &str) -> String {
         if self.ignores_case { name.to_lowercase() } else { name.to_owned() }
+    }
+
+    fn drop_of(&self, write: &Write, writer: (&str, &Description)) -> Option<DropEffect> {
+        let declares = |it: &Description| declared_names(it).any(|name| name == write.name());
+        let position =
+            self.declarations.iter().rposition(|(_, it)| it.action == Action::Drop && declares(it))?;
+        let since = &self.declarations[position..];
+        let may_have_connector = |(text, it): &(&str, &Description)| {
+            declares(it) && (text.contains("'connector'") || has_word(it, "like"))
+        };
+        let is_certain = position >= self.before_last_job
+            && since[0].1.writes.iter().any(|dropped| dropped.target == write.target)
+            && since.iter().all(|(_, it)| !matches!(it.action, Action::Use | Action::Else | Action::EndIf))
+            && !since.iter().chain([&writer]).any(may_have_connector);
+        Some(if is_certain { DropEffect::Recreates } else { DropEffect::Unknown })
     }
 }
 
@@ -69,6 +96,7 @@ impl JobStatement {
         }
         let mut scope = Scope {
             declarations: Vec::new(),
+            before_last_job: 0,
             lasting: HashMap::new(),
             options,
             branches: Vec::new(),
@@ -92,7 +120,10 @@ impl JobStatement {
         for (statement, description) in script.iter().zip(&descriptions) {
             let text = description.substituted.as_deref().unwrap_or(&statement.text);
             match statement.makes_job {
-                true => jobs.push(JobStatement::new(text, statement.line, description, &scope)),
+                true => {
+                    jobs.push(JobStatement::new(text, statement.line, description, &scope));
+                    scope.before_last_job = scope.declarations.len();
+                }
                 false => scope.declarations.push((text, description)),
             }
             if matches!(description.action, Action::Else | Action::EndIf) {
@@ -150,18 +181,16 @@ impl JobStatement {
         }
         // HiveQL's DDL moves and deletes the files of tables.
         let changes_rows = |write: &&Write| write.mode != WriteMode::Ddl || description.is_hiveql;
-        let drops = scope.declarations.iter().filter(|(_, declaration)| declaration.action == Action::Drop);
         JobStatement {
             text: Fingerprint::of(&own),
             definition: Fingerprint::of(&definition),
             line,
             names,
             writes: description.writes.iter().filter(changes_rows).cloned().collect(),
-            dropped: drops
-                .flat_map(|(_, drop)| declared_names(drop))
-                .filter(|name| description.writes.iter().any(|write| write.name() == *name))
-                .map(str::to_owned)
-                .collect(),
+            dropped: BTreeMap::from_iter(description.writes.iter().filter_map(|write| {
+                Some((write.name().to_owned(), scope.drop_of(write, (text, description))?))
+            })),
+            deletes_path: description.action == Action::Call && has_word(description, "delete_path"),
             moved_files: description.moved_files.clone(),
             branches: scope.branches.clone(),
         }
@@ -204,6 +233,10 @@ fn path_of(url: &str) -> &Path {
 
 fn declared_names(description: &Description) -> impl Iterator<Item = &str> {
     description.writes.iter().filter(|write| write.mode == WriteMode::Ddl).map(Write::name)
+}
+
+fn has_word(description: &Description, word: &str) -> bool {
+    description.names.iter().any(|name| name.eq_ignore_ascii_case(word))
 }
 
 fn lower_case(description: &mut Description) {
@@ -274,11 +307,12 @@ pub(super) mod tests {
             "IF" => Action::If,
             "END IF" => Action::EndIf,
             _ if text.starts_with("DROP") => Action::Drop,
+            _ if text.starts_with("CALL") => Action::Call,
             _ => Action::Other,
         };
         let moved_files = match text.split('\'').collect::<Vec<_>>()[..] {
             ["LOAD DATA INPATH " | "CALL system.move_path(", path, ..] => MovedFiles::Path(path.to_owned()),
-            _ if text.starts_with("CALL") => MovedFiles::Unknown,
+            _ if text.starts_with("CALL") && !text.contains("delete_path") => MovedFiles::Unknown,
             _ => MovedFiles::None,
         };
         Description {
