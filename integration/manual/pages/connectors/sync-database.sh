@@ -7,14 +7,11 @@ mysql_client() {
 # The other tests use the database `shop`.
 replace "'database-name' = 'shop'" "'database-name' = 'manual_sync'"
 replace "'db', 'port' = '3306'" "'${MANUAL_MYSQL%:*}', 'port' = '${MANUAL_MYSQL#*:}'"
-replace "'/tmp/thalweg-lake'" "'$PWD/lake'"
 mysql_client "CREATE DATABASE manual_sync; CREATE TABLE manual_sync.orders (id BIGINT PRIMARY KEY);
   INSERT INTO manual_sync.orders VALUES (1)"
 
 orders() {
-  thalweg sql -o csv -e "
-    CREATE CATALOG lake WITH ('type' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$PWD/lake');
-    SELECT * FROM lake.shop.orders"
+  thalweg sql -o csv -e "$(grep '^CREATE CATALOG' <<<"$example") SELECT * FROM lake.shop.orders"
 }
 
 take 'CALL system.sync_database'
