@@ -184,6 +184,67 @@ fn a_rerun_creates_a_catalogs_staging_table_again_after_a_later_night() {
 }
 
 #[test]
+fn a_rerun_empties_a_staging_table_that_only_a_later_night_has_filled() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let tables = "CREATE TABLE staged (a STRING) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '$SITE/s');
+        CREATE TABLE same_files LIKE staged;
+        CREATE TABLE published WITH ('path' = '$SITE/p') LIKE staged;";
+    let statements = format!(
+        "INSERT OVERWRITE staged SELECT a FROM (VALUES ('${{scheduled.date}}')) AS t(a) WHERE a > '{DAY}';
+        CALL system.move_path('$SITE/ready', '$SITE/done');
+        INSERT INTO published SELECT a FROM same_files UNION ALL SELECT 'end';"
+    );
+    site.write("load.sql", &format!("{tables} {statements}"));
+    schedule(&site, &["add", "load", "load.sql", "--cron", "@daily", "--paused"]);
+    schedule(&site, &["backfill", "load", "--from", DAY, "--to", "2024-03-02"]);
+    wait_for(&site, &["graph"], "2 FAILED");
+    site.write("ready", "");
+    schedule(&site, &["rerun", "load", "--failed", "--from", DAY, "--to", DAY]);
+    wait_for(&site, &["runs", "load"], "rerun    FINISHED");
+    site.write("check.sql", &format!("{tables} SELECT a FROM published"));
+    assert_eq!(site.stdout(&["sql", "-o", "csv", "-f", "check.sql"]), "a\nend\n");
+}
+
+#[test]
+fn a_rerun_after_an_edit_repeats_only_what_does_no_harm() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let tables =
+        "CREATE CATALOG l WITH ('type' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$SITE/lake');
+        CREATE TABLE IF NOT EXISTS l.`default`.t (id INT, n INT);
+        CREATE TABLE log (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '$SITE/log');
+        CREATE TABLE nowhere (n INT) WITH ('connector' = 'blackhole');";
+    let merge = |value: &str| {
+        format!(
+            "MERGE INTO l.`default`.t AS t USING (VALUES (1, 5)) AS s(id, n) ON t.id = s.id
+            WHEN MATCHED THEN UPDATE SET n = {value} WHEN NOT MATCHED THEN INSERT *"
+        )
+    };
+    let stream = "SET 'execution.runtime-mode' = 'streaming'; INSERT INTO log VALUES (7);
+        RESET 'execution.runtime-mode'";
+    for (name, statement, expected) in [
+        ("adds", merge("t.n + s.n"), "could change `t` twice"),
+        ("sets", merge("s.n"), "rerun    FINISHED"),
+        ("uncounted", stream.to_owned(), "could double rows of `log`"),
+    ] {
+        let apply = |first: u32, last: &str, flag: &str| {
+            site.write(
+                "load.sql",
+                &format!("{tables} INSERT INTO nowhere VALUES ({first}); {statement}; {last}"),
+            );
+            schedule(&site, &["add", name, "load.sql", "--cron", "@daily", flag]);
+        };
+        apply(1, "CALL system.move_path('$SITE/missing', '$SITE/done');", "--paused");
+        schedule(&site, &["trigger", name, "--time", DAY]);
+        wait_for(&site, &["runs", name], "FAILED");
+        apply(2, "", "--replace");
+        schedule(&site, &["rerun", name, "--failed"]);
+        wait_for(&site, &["runs", name], expected);
+    }
+}
+
+#[test]
 fn a_notice_has_the_zone_that_its_schedule_inherits() {
     let site = Site::for_cluster();
     site.write("note.sh", "cat >> $SITE/notices");

@@ -106,7 +106,12 @@ impl Planner for ScriptPlanner {
         Ok(checked?)
     }
 
-    async fn count_files(&self, job: JobId, paths: &[String], owner: Option<&str>) -> Result<u64, SqlError> {
+    async fn count_files(
+        &self,
+        job: JobId,
+        paths: &[String],
+        owner: Option<&str>,
+    ) -> Result<Option<u64>, SqlError> {
         let connectors = self.connectors.for_owner(owner);
         let counted = thalweg_connectors::count_files(connectors.file_systems(), job, paths).await;
         counted.map_err(|error| SqlError::new(SqlErrorCode::Io, error.chain()))

@@ -25,17 +25,37 @@ pub struct Description {
     /// Those of `names` that follow a keyword such as `TABLE`. The statement need not declare them, as
     /// `ANALYZE TABLE t` shows.
     pub object_names: BTreeSet<String>,
-    pub moved_files: MovedFiles,
+    /// The source of `LOAD DATA` or `move_path`. That of a command is unknown.
+    pub moved_files: AffectedFiles,
+    /// The argument of `delete_path`.
+    pub deleted_files: AffectedFiles,
+    /// Whether it writes the rows of a query, unlike `DELETE`, `UPDATE`, `MERGE` and `LOAD DATA`.
+    pub is_insert: bool,
+    /// Whether a second execution may change its table further, as `SET n = n + 1` does. False for an insert.
+    pub is_cumulative: bool,
+    pub ownership: Ownership,
 }
 
-/// The files that a statement moves away from their place.
+/// Whether a `DROP` of the table that a statement creates removes its rows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Ownership {
+    /// The table is a catalog's, or the statement creates none.
+    #[default]
+    Managed,
+    /// The statement only declares a table that has a connector.
+    External,
+    /// It depends on the catalog, or on the source of `LIKE`.
+    Unknown,
+}
+
+/// The files that a statement removes from their place.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum MovedFiles {
+pub enum AffectedFiles {
     #[default]
     None,
-    /// The source of `LOAD DATA` or `move_path`, which may be a glob.
+    /// A path, which may be a glob.
     Path(String),
-    /// The statement runs a command, or computes the source of its move.
+    /// The statement runs a command, or computes the path.
     Unknown,
 }
 
@@ -76,6 +96,7 @@ pub struct Write {
 pub enum WriteMode {
     /// Adds rows, and may add them again in a second execution.
     Append,
+    /// `UPDATE` or `MERGE`.
     Update,
     /// Overwrites or deletes rows, so that a second execution does no harm.
     Overwrite,

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret::{has_password, is_secret};
 
+/// The internal connector whose "sink" runs a command or a file operation.
+pub const STEP_CONNECTOR: &str = "$step";
+
 /// A fully qualified table name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TablePath {

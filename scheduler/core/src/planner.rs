@@ -46,14 +46,14 @@ pub trait Planner: Send + Sync {
         Ok(())
     }
 
-    /// Counts the files of `job` that the tables at these paths still have.
+    /// Counts the files of `job` that the tables at these paths still have, if their listing shows that.
     async fn count_files(
         &self,
         _job: JobId,
         _paths: &[String],
         _owner: Option<&str>,
-    ) -> Result<u64, SqlError> {
-        Ok(0)
+    ) -> Result<Option<u64>, SqlError> {
+        Ok(Some(0))
     }
 }
 

@@ -10,7 +10,7 @@ use thalweg_graph::options::Value as _;
 use crate::external_catalog::ParameterType::{self, Integer, List, Map, Text};
 
 /// The name of the internal connector.
-pub const CONNECTOR: &str = "$step";
+pub const CONNECTOR: &str = thalweg_graph::table::STEP_CONNECTOR;
 /// The option that has the name of the procedure.
 pub const PROCEDURE: &str = "$procedure";
 /// The option for [`CommandStep::since_failed_run`].

@@ -10,6 +10,7 @@ mod check;
 mod columns;
 mod create;
 mod create_table;
+mod cumulative;
 mod decision;
 mod declared;
 mod describe;

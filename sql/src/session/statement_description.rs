@@ -3,16 +3,16 @@
 use sqlparser::ast::{Expr, Value};
 use thalweg_graph::{
     SqlError, lexer,
-    statement::{Action, Description, MovedFiles, Write, WriteMode},
+    statement::{Action, AffectedFiles, Description, Ownership, Write, WriteMode},
 };
 
-use super::{Session, external::named_tables, step};
+use super::{Session, cumulative::is_cumulative, external::named_tables, step};
 use crate::{
     catalog::Name,
     deep_stack,
     parser::{
         Command, Statement,
-        command::{Call, DropKind, Insert, MUTATION_TARGET, MutateAction},
+        command::{Call, CreateTable, DropKind, Insert, MUTATION_TARGET, MutateAction},
     },
 };
 
@@ -44,7 +44,24 @@ impl Session {
             reads.dedup();
             let moved_files = match &command {
                 Command::Call(call) => moved_by(call),
-                _ => hiveql.and_then(|hiveql| hiveql.moved_path()).map_or(MovedFiles::None, MovedFiles::Path),
+                _ => hiveql
+                    .and_then(|hiveql| hiveql.moved_path())
+                    .map_or(AffectedFiles::None, AffectedFiles::Path),
+            };
+            let deleted_files = match &command {
+                Command::Call(call) if matches!(step::find(&call.name), Some(("delete_path", _))) => {
+                    files_at(literal_argument(call, 0, "path").flatten())
+                }
+                _ => AffectedFiles::None,
+            };
+            let is_cumulative = match &command {
+                // The outline has no expressions. `LOAD DATA LOCAL` copies its files again.
+                Command::Mutate(_) if hiveql.is_some() => {
+                    moved_files == AffectedFiles::None
+                        && writes.iter().any(|it| matches!(it.mode, WriteMode::Update | WriteMode::Append))
+                }
+                Command::Mutate(mutate) => is_cumulative(&mutate.action),
+                _ => false,
             };
             let text = statement.substituted().unwrap_or(statement.text());
             Ok(Description {
@@ -56,6 +73,16 @@ impl Session {
                 names: lexer::names(text, hiveql.is_some()),
                 object_names: lexer::object_names(text, hiveql.is_some()),
                 moved_files,
+                deleted_files,
+                is_insert: match &command {
+                    Command::CreateTable(create) => create.query.is_some(),
+                    command => matches!(command, Command::Insert(_) | Command::StatementSet(_)),
+                },
+                is_cumulative,
+                ownership: match &command {
+                    Command::CreateTable(create) => ownership(create),
+                    _ => Ownership::Managed,
+                },
             })
         })
     }
@@ -76,8 +103,7 @@ fn writes_of(command: &Command) -> Vec<Write> {
         Command::Mutate(mutate) => {
             let mode = match &mutate.action {
                 MutateAction::Truncate | MutateAction::Delete { .. } => Overwrite,
-                MutateAction::Update { .. } => Update,
-                MutateAction::Merge(_) => Append,
+                MutateAction::Update { .. } | MutateAction::Merge(_) => Update,
                 _ => Ddl,
             };
             vec![write(&mutate.target, mode)]
@@ -97,32 +123,49 @@ fn writes_of(command: &Command) -> Vec<Write> {
     }
 }
 
-fn moved_by(call: &Call) -> MovedFiles {
-    let argument = |index: usize, parameter: &str| {
-        let found = call.arguments.iter().enumerate().find(|(position, argument)| match &argument.name {
-            Some(name) => name.eq_ignore_ascii_case(parameter),
-            None => *position == index,
-        });
-        found.map(|(_, argument)| match &argument.value {
-            Expr::Value(literal) => Some(&literal.value),
-            _ => None,
-        })
-    };
+fn ownership(create: &CreateTable) -> Ownership {
+    match create.table.options.get("connector").map(String::as_str) {
+        None if create.like.is_some() => Ownership::Unknown,
+        None | Some("hive") => Ownership::Managed,
+        // Their catalogs take the option too.
+        Some("iceberg") => Ownership::Unknown,
+        Some(_) => Ownership::External,
+    }
+}
+
+/// Returns `None` if the call lacks the argument, and `Some(None)` if it is computed.
+fn literal_argument<'a>(call: &'a Call, index: usize, parameter: &str) -> Option<Option<&'a Value>> {
+    let found = call.arguments.iter().enumerate().find(|(position, argument)| match &argument.name {
+        Some(name) => name.eq_ignore_ascii_case(parameter),
+        None => *position == index,
+    });
+    found.map(|(_, argument)| match &argument.value {
+        Expr::Value(literal) => Some(&literal.value),
+        _ => None,
+    })
+}
+
+fn files_at(path: Option<&Value>) -> AffectedFiles {
+    match path {
+        Some(Value::SingleQuotedString(path)) => AffectedFiles::Path(path.clone()),
+        _ => AffectedFiles::Unknown,
+    }
+}
+
+fn moved_by(call: &Call) -> AffectedFiles {
+    let argument = |index: usize, parameter: &str| literal_argument(call, index, parameter);
     let source = match step::find(&call.name) {
         Some(("run_command", _)) => None,
         Some(("move_path", _)) => argument(0, "source").flatten(),
         // A Hive catalog's `load_data(table, path, partition, overwrite, local)` copies local files.
         None if call.name.last().eq_ignore_ascii_case("load_data") => match argument(4, "local") {
-            Some(Some(Value::Boolean(true))) => return MovedFiles::None,
+            Some(Some(Value::Boolean(true))) => return AffectedFiles::None,
             None | Some(Some(Value::Boolean(false) | Value::Null)) => argument(1, "path").flatten(),
             Some(_) => None,
         },
-        _ => return MovedFiles::None,
+        _ => return AffectedFiles::None,
     };
-    match source {
-        Some(Value::SingleQuotedString(path)) => MovedFiles::Path(path.clone()),
-        _ => MovedFiles::Unknown,
-    }
+    files_at(source)
 }
 
 #[cfg(test)]
@@ -133,22 +176,41 @@ mod tests {
 
     #[test]
     fn a_call_says_which_files_it_moves() {
-        let path = |path: &str| MovedFiles::Path(path.to_owned());
+        let path = |path: &str| AffectedFiles::Path(path.to_owned());
         let options = Options::from_iter([("parameter.from", "/given")]);
         for (sql, expected) in [
             ("CALL system.move_path('/it''s', '/t')", path("/it's")),
             ("CALL `SYSTEM`.`Move_Path`(target => '/t', source => '/s')", path("/s")),
             ("CALL system.move_path(@from, '/t')", path("/given")),
-            ("CALL system.move_path('/s' || '/a', '/t')", MovedFiles::Unknown),
-            ("CALL system.run_command(ARRAY['true'])", MovedFiles::Unknown),
-            ("CALL system.delete_path('/s')", MovedFiles::None),
+            ("CALL system.move_path('/s' || '/a', '/t')", AffectedFiles::Unknown),
+            ("CALL system.run_command(ARRAY['true'])", AffectedFiles::Unknown),
+            ("CALL system.delete_path('/s')", AffectedFiles::None),
             ("CALL hive.system.load_data('d.t', '/s')", path("/s")),
-            ("CALL hive.system.load_data('d.t', '/s', NULL, FALSE, TRUE)", MovedFiles::None),
-            ("CALL hive.system.load_data('d.t', '/s', NULL, FALSE, 1 > 0)", MovedFiles::Unknown),
-            ("INSERT INTO t SELECT 1 AS data, inpath, '/s' FROM u", MovedFiles::None),
+            ("CALL hive.system.load_data('d.t', '/s', NULL, FALSE, TRUE)", AffectedFiles::None),
+            ("CALL hive.system.load_data('d.t', '/s', NULL, FALSE, 1 > 0)", AffectedFiles::Unknown),
+            ("INSERT INTO t SELECT 1 AS data, inpath, '/s' FROM u", AffectedFiles::None),
         ] {
             let found = Session::describe_statement(&Session::parse_with(sql, &options).unwrap()[0]);
             assert_eq!(found.unwrap().moved_files, expected, "{sql}");
+        }
+    }
+
+    #[test]
+    fn words_alone_make_no_connector_and_delete_no_files() {
+        let describe = |sql: &str| Session::describe_statement(&Session::parse(sql).unwrap()[0]).unwrap();
+        for (rest, expected) in [
+            ("(a INT) WITH ('connector' = 'delta')", Ownership::External),
+            ("WITH ('path' = '/p') LIKE u", Ownership::Unknown),
+            ("AS SELECT 'connector' AS a FROM u WHERE b LIKE 'x%'", Ownership::Managed),
+        ] {
+            assert_eq!(describe(&format!("CREATE TABLE t {rest}")).ownership, expected, "{rest}");
+        }
+        for (call, expected) in [
+            ("delete_path('/s')", AffectedFiles::Path("/s".to_owned())),
+            ("delete_path(path => LOWER('/S'))", AffectedFiles::Unknown),
+            ("move_path(delete_path, '/t')", AffectedFiles::None),
+        ] {
+            assert_eq!(describe(&format!("CALL system.{call}")).deleted_files, expected, "{call}");
         }
     }
 

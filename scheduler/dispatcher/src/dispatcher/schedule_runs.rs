@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use thalweg_graph::{JobId, Options, catalog::Contents, options::RUN_FAILED_AT};
+use thalweg_graph::{JobId, Options, catalog::Contents, options::RUN_FAILED_AT, table::SinkOutput};
 use thalweg_scheduler_core::{
     access::CALLER,
     clock::Timestamp,
@@ -27,6 +27,10 @@ use super::{
 
 /// The connectors whose files have the job's id in their names, and exist as long as the table has their rows.
 const LISTED_CONNECTORS: [&str; 2] = ["filesystem", "hive"];
+/// The other connectors that write files.
+const LAKE_CONNECTORS: [&str; 2] = ["iceberg", "delta"];
+/// The connectors that keep no rows.
+const DISCARDING_CONNECTORS: [&str; 2] = ["blackhole", "print"];
 
 /// The parsed script of a run.
 pub struct OpenedRun {
@@ -88,7 +92,7 @@ async fn open_run(
     }
     let options = record.options.clone().without_owner();
     let statements = JobStatement::all_of(script.statements(), descriptions, &options, catalogs);
-    let mut existing = vec![0; start.finished.len()];
+    let mut existing = vec![None; start.finished.len()];
     for (statement, count) in start.finished.iter().zip(&mut existing) {
         let Some(WrittenFiles { job, paths, .. }) = statement.files() else { continue };
         let job = job.parse::<JobId>().map_err(|error| error.to_string())?;
@@ -185,17 +189,35 @@ pub(super) fn complete_end(driver: &Driver, command: &mut Command) {
     }
 }
 
-/// Returns `None` if the job wrote no files, or if a leader change has lost their count.
+/// Returns `None` if the job has left nothing that a rerun could check or double.
 fn written_files(driver: &Driver, job: JobId) -> Option<WrittenFiles> {
     let outputs = driver.cluster.state.job(job)?.commit.as_ref()?;
-    let (listed, others): (Vec<_>, Vec<_>) =
-        outputs.iter().partition(|output| LISTED_CONNECTORS.contains(&output.sink.table.connector()));
-    let has_keys = listed.is_empty() && others.iter().all(|it| !it.sink.table.primary_key.is_empty());
+    let is_of =
+        |output: &SinkOutput, connectors: &[&str]| connectors.contains(&output.sink.table.connector());
+    let has_key = |output: &SinkOutput| !output.sink.table.primary_key.is_empty();
+    let (listed, others): (Vec<_>, Vec<_>) = outputs.iter().partition(|it| is_of(it, &LISTED_CONNECTORS));
+    let has_keys = listed.is_empty() && others.iter().all(|it| has_key(it));
     let paths = match others.iter().all(|output| output.committables.is_empty()) {
         true => listed.iter().filter_map(|output| output.sink.table.options.get("path").cloned()).collect(),
         false => Vec::new(),
     };
-    let progress = driver.cluster.progress(job).ok()?;
-    let count = progress.vertices.iter().filter_map(|vertex| Some(vertex.written()?.1.files)).sum();
-    (count > 0).then(|| WrittenFiles { job: job.to_string(), paths, count: if has_keys { 0 } else { count } })
+    // A stream reports no counts, and a leader change can lose them.
+    let vertices = driver.cluster.progress(job).map(|progress| progress.vertices).unwrap_or_default();
+    let written = Vec::from_iter(vertices.iter().filter_map(|vertex| Some(vertex.written()?.1)));
+    let files: u64 = written.iter().map(|it| it.files).sum();
+    let is_empty = !written.is_empty() && written.iter().all(|it| it.rows == 0);
+    let writes_files = |it: &SinkOutput| is_of(it, &LISTED_CONNECTORS) || is_of(it, &LAKE_CONNECTORS);
+    let is_identified = |it: &SinkOutput| {
+        (files > 0 && writes_files(it))
+            || it.sink.overwrite
+            || is_of(it, &DISCARDING_CONNECTORS)
+            || (has_key(it) && !is_of(it, &LISTED_CONNECTORS))
+    };
+    let has_other_rows = !is_empty && !outputs.iter().all(is_identified);
+    (files > 0 || has_other_rows || outputs.iter().any(writes_files)).then(|| WrittenFiles {
+        job: job.to_string(),
+        paths,
+        count: if has_keys { 0 } else { files },
+        has_other_rows,
+    })
 }

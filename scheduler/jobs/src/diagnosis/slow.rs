@@ -3,7 +3,7 @@
 //! Rates are milliseconds per second. Backpressure spreads upstream from the bottleneck, so that is the
 //! vertex which makes others wait and does not wait itself.
 
-use thalweg_graph::{TaskState, VertexOutput, options};
+use thalweg_graph::{TaskState, VertexOutput, options, table::STEP_CONNECTOR};
 use thalweg_scheduler_core::view::{CheckpointRecord, CheckpointStatus};
 
 use super::{
@@ -30,6 +30,10 @@ pub(super) fn bottlenecks(facts: &Facts) -> impl Iterator<Item = Finding> {
 
 fn bottleneck(facts: &Facts, position: usize) -> Option<Finding> {
     let vertex = &facts.vertices[position];
+    // Waiting for a command counts as busy time, but no option makes it faster.
+    if matches!(&*vertex.output, VertexOutput::Sink(sink) if sink.table.connector() == STEP_CONNECTOR) {
+        return None;
+    }
     if backpressure(vertex) >= BACKPRESSURED_MS {
         return matches!(*vertex.output, VertexOutput::LiveResult).then(|| slow_client(vertex));
     }

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use thalweg_graph::{Failure, FailureKind, TaskMetrics, TaskState, VertexOutput, task::SplitProgress};
+use thalweg_graph::{
+    Failure, FailureKind, TaskMetrics, TaskState, VertexOutput,
+    table::{STEP_CONNECTOR, SinkDescriptor, TableDescriptor, TablePath},
+    task::SplitProgress,
+};
 use thalweg_scheduler_core::{
     clock::Timestamp,
     history::testing::ended_job,
@@ -76,6 +80,25 @@ fn a_vertex_with_time_to_spare_is_no_bottleneck() {
     let with = |busy_ms| stream(vec![vertex("all", &[], vec![task(busy_ms, 0.0)])]);
     assert_eq!(found(&with(850.0)), ["healthy"]);
     assert_eq!(found(&with(950.0)), ["bottleneck at all"]);
+}
+
+#[test]
+fn a_command_is_no_bottleneck() {
+    let with = |connector: &str| {
+        let table = TableDescriptor {
+            path: TablePath::of_files("t"),
+            columns: Vec::new(),
+            metadata: Vec::new(),
+            partition_keys: Vec::new(),
+            primary_key: Vec::new(),
+            options: [("connector".to_owned(), connector.to_owned())].into(),
+        };
+        let sink = SinkDescriptor { table, overwrite: false, static_partition: Default::default() };
+        let output = Arc::new(VertexOutput::Sink(Box::new(sink)));
+        found(&stream(vec![VertexFacts { output, ..vertex("sink", &[], vec![task(1_000.0, 0.0)]) }]))
+    };
+    assert_eq!(with(STEP_CONNECTOR), ["healthy"]);
+    assert_eq!(with("jdbc"), ["bottleneck at sink"]);
 }
 
 #[test]

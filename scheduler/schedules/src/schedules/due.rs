@@ -65,8 +65,8 @@ impl Start {
     }
 
     /// Decides which job statements the attempt executes. `existing` has, for each of
-    /// [`finished`](Self::finished), how many of its files still exist.
-    pub fn repetition(&self, all: &[JobStatement], existing: &[u64]) -> Result<Repetition, String> {
+    /// [`finished`](Self::finished), how many of its files still exist, if they can be counted.
+    pub fn repetition(&self, all: &[JobStatement], existing: &[Option<u64>]) -> Result<Repetition, String> {
         Repetition::of(&self.finished, existing, all, self.is_overtaken)
     }
 

@@ -26,9 +26,9 @@ pub struct Repetition {
 enum EarlierOutput {
     /// It wrote no files, as to a database.
     Unknown,
-    /// It wrote files that cannot be checked, as to Iceberg.
+    /// It wrote files that cannot be checked, as to Iceberg, or it inserted no rows into a table of files.
     Unlisted {
-        has_key: bool,
+        can_double: bool,
     },
     Files {
         written: u64,
@@ -37,11 +37,14 @@ enum EarlierOutput {
 }
 
 impl EarlierOutput {
-    fn of(record: &StatementRecord, existing: Option<&u64>) -> Self {
-        match record.files().filter(|_| record.decision().is_none()).zip(existing) {
-            None => Self::Unknown,
-            Some((files, _)) if files.paths.is_empty() => Self::Unlisted { has_key: files.count == 0 },
-            Some((files, &existing)) => Self::Files { written: files.count, existing },
+    fn of(record: &StatementRecord, existing: Option<u64>, statement: &JobStatement) -> Self {
+        let Some(files) = record.files().filter(|_| record.decision().is_none()) else {
+            return Self::Unknown;
+        };
+        match existing.filter(|_| !files.paths.is_empty()) {
+            _ if files.count == 0 && (files.has_other_rows || !statement.is_insert) => Self::Unknown,
+            Some(existing) if files.count > 0 => Self::Files { written: files.count, existing },
+            _ => Self::Unlisted { can_double: files.count > 0 },
         }
     }
 
@@ -52,7 +55,10 @@ impl EarlierOutput {
     /// Returns how the statement with this output has changed a table.
     fn mode(self, statement: &JobStatement, write: &Write) -> WriteMode {
         match statement.dropped.get(write.name()) {
-            Some(DropEffect::Recreates) if self.is_unlisted() => WriteMode::Recreate,
+            // The files of an external table outlast its `DROP`.
+            Some(DropEffect::Recreates) if !matches!(self, Self::Files { .. }) && statement.is_insert => {
+                WriteMode::Recreate
+            }
             _ => write.mode,
         }
     }
@@ -68,16 +74,26 @@ struct Finished<'a> {
     /// Empty if an `IF` has left it out.
     writes: &'a [Write],
     output: EarlierOutput,
+    /// The paths of its tables, if they are known.
+    paths: &'a [String],
     /// The index of the finished statement that has moved those files away.
     moved_by: Option<usize>,
 }
 
+/// A statement that the rerun executes.
+struct Executed<'a> {
+    statement: &'a JobStatement,
+    /// Set if the failed run has executed it, or the statement that an edit has replaced by it.
+    record: Option<&'a StatementRecord>,
+    output: EarlierOutput,
+}
+
 impl Repetition {
-    /// `existing` has, for each of `finished`, how many of its files still exist. `is_overtaken` is whether
-    /// another run of the schedule has executed since.
+    /// `existing` has, for each of `finished`, how many of its files still exist, if they can be counted.
+    /// `is_overtaken` is whether another run of the schedule has executed since.
     pub(super) fn of(
         finished: &[StatementRecord],
-        existing: &[u64],
+        existing: &[Option<u64>],
         statements: &[JobStatement],
         is_overtaken: bool,
     ) -> Result<Repetition, String> {
@@ -85,7 +101,9 @@ impl Repetition {
         let is_same = |(record, statement): &(&StatementRecord, &JobStatement)| {
             [statement.definition, statement.text, Fingerprint::UNKNOWN].contains(&record.definition())
         };
-        let output = |index: usize| EarlierOutput::of(&finished[index], existing.get(index));
+        let output = |index: usize, statement: &JobStatement| {
+            EarlierOutput::of(&finished[index], existing[index], statement)
+        };
         let first = finished.iter().zip(statements).take_while(is_same).count();
         let moved_by = |index: usize| {
             let [path] = &finished[index].files()?.paths[..] else { return None };
@@ -94,14 +112,14 @@ impl Repetition {
         };
         let unchanged = Vec::from_iter(statements[..first].iter().enumerate().map(|(index, statement)| {
             let writes = if finished[index].decision().is_some() { &[][..] } else { &statement.writes[..] };
-            Finished { statement, writes, output: output(index), moved_by: moved_by(index) }
+            let paths = finished[index].files().map_or(&[][..], |files| &files.paths);
+            Finished { statement, writes, output: output(index, statement), paths, moved_by: moved_by(index) }
         }));
         let repeated = repeated(&unchanged, &statements[first..], is_overtaken);
         check_moves(&unchanged, &repeated)?;
         if is_overtaken {
             check_staging(&unchanged, &repeated, statements)?;
         }
-        let again = unchanged.iter().zip(&repeated).filter(|(_, is_repeated)| **is_repeated);
         let earlier = predecessors(&finished[first..], &statements[first..]);
         // The statement that has failed may have moved files too. After an edit, its place is unknown.
         let started = if first == finished.len() { first + 1 } else { statements.len() };
@@ -110,17 +128,25 @@ impl Repetition {
                 Some(it) => (repeated[index] && it.moved_by.is_none()).then_some(index),
                 None => earlier[index - first].map(|at| first + at),
             };
-            let lost = record.filter(|at| output(*at).has_lost_files());
+            let lost = record.filter(|at| output(*at, writer).has_lost_files());
             if let Some(written) = lost.and_then(|at| finished[at].files()) {
                 let has_run = |at: &usize| *at >= first || finished[*at].decision().is_none();
                 let later = (index + 1..started).filter(has_run).filter_map(|at| statements.get(at));
                 check_lost_files(writer, &written.paths, later)?;
             }
         }
-        let outputs =
-            earlier.into_iter().map(|at| at.map_or(EarlierOutput::Unknown, |at| output(first + at)));
-        let later = statements[first..].iter().zip(outputs);
-        check_appends(again.map(|(it, _)| (it.statement, it.output)).chain(later))?;
+        let again = (0..first).filter(|index| repeated[*index]).map(|index| (index, Some(index)));
+        let later = (first..).zip(earlier.into_iter().map(|at| Some(first + at?)));
+        let executed = again.chain(later).map(|(index, at)| {
+            let statement = &statements[index];
+            let record = at.map(|at| &finished[at]).filter(|record| record.decision().is_none());
+            Executed {
+                statement,
+                record,
+                output: at.map_or(EarlierOutput::Unknown, |at| output(at, statement)),
+            }
+        });
+        check_repeats(&Vec::from_iter(executed))?;
         let skipped = repeated.iter().take_while(|is_repeated| !**is_repeated).count();
         let record = |(index, statement): (usize, &JobStatement)| match repeated.get(index) {
             Some(false) => (finished[index].clone(), true),
@@ -225,16 +251,14 @@ fn check_staging(finished: &[Finished], repeated: &[bool], all: &[JobStatement])
             }
             let mode = |by: &JobStatement| by.writes.iter().find(|it| it.name() == table).map(|it| it.mode);
             let is_emptied_later = all[finished.len()..].iter().filter_map(mode).any(replaces);
+            let is_dropped = writer.statement.is_insert && writer.statement.dropped.contains_key(table);
+            let deletes = |statement: &JobStatement| statement.may_delete(writer.paths);
             let may_be_replaced = match writer.output {
-                EarlierOutput::Unknown => is_emptied_later,
-                EarlierOutput::Unlisted { .. } => {
-                    is_emptied_later
-                        || writer.statement.dropped.contains_key(table)
-                        || all.iter().any(|statement| statement.deletes_path)
-                }
+                EarlierOutput::Unknown => is_emptied_later || is_dropped,
+                EarlierOutput::Unlisted { .. } => is_emptied_later || is_dropped || all.iter().any(deletes),
                 // Lost files are written again, but beside those of the other run unless the deletion is repeated.
                 EarlierOutput::Files { .. } => {
-                    writer.has_lost_files(repeated) && all[..index].iter().any(|it| it.deletes_path)
+                    writer.has_lost_files(repeated) && all[..index].iter().any(deletes)
                 }
             };
             let mut running = (index + 1..all.len()).filter(is_running).map(|later| &all[later]);
@@ -267,12 +291,11 @@ fn check_lost_files<'a>(
     }
 }
 
-/// Fails if a statement would append rows beside those that remain of its first execution.
-fn check_appends<'a>(
-    executed: impl Iterator<Item = (&'a JobStatement, EarlierOutput)>,
-) -> Result<(), String> {
+/// Fails if a statement would add to what remains of its first execution.
+fn check_repeats(executed: &[Executed]) -> Result<(), String> {
     let mut replaced: Vec<(&Write, &JobStatement)> = Vec::new();
-    for (statement, output) in executed {
+    for (index, &Executed { statement, record, output }) in executed.iter().enumerate() {
+        let has_other_rows = record.and_then(StatementRecord::files).is_some_and(|it| it.has_other_rows);
         for write in &statement.writes {
             let table = write.name();
             // A table of another database does not count, nor does a branch that may be left out.
@@ -280,18 +303,37 @@ fn check_appends<'a>(
                 (earlier.target.ends_with(&write.target) || write.target.ends_with(&earlier.target))
                     && statement.branches.starts_with(&by.branches)
             });
+            // A later `UPDATE` or `DELETE` has written the rows into other files.
+            let is_rewritten = executed[index + 1..].iter().any(|later| {
+                !later.statement.is_insert
+                    && later.statement.writes.iter().any(|it| it.name() == table)
+                    && matches!(later.output, EarlierOutput::Files { existing: 1.., .. })
+            });
+            let (is_gone, can_double) = match output {
+                EarlierOutput::Files { existing: 0, .. } => (!is_rewritten, is_rewritten),
+                EarlierOutput::Unlisted { can_double } => (false, can_double),
+                _ => (false, false),
+            };
+            let refusal = |effect: &str| {
+                format!(
+                    "repeating the statement on line {} could {effect}: undo any change to the script or what it \
+                     uses, or undo that run's changes and repeat the whole run with `backfill`",
+                    statement.line
+                )
+            };
             match (output.mode(statement, write), output) {
+                // Without files, nothing shows whether the dropped table was external and has kept its rows.
+                (WriteMode::Recreate, EarlierOutput::Unlisted { can_double: false })
+                    if !replaces(write.mode) => {}
                 (WriteMode::Overwrite | WriteMode::Recreate, _) => replaced.push((write, statement)),
-                (WriteMode::Append, EarlierOutput::Unlisted { has_key: false }) if !is_replaced => {
-                    return Err(format!(
-                        "repeating the statement on line {} could double rows of `{table}`: undo any change to the \
-                         script or what it uses, or remove that run's rows and repeat the whole run with `backfill`",
-                        statement.line
-                    ));
+                _ if is_replaced => {}
+                _ if statement.is_cumulative && record.is_some() && !is_gone => {
+                    return Err(refusal(&format!("change `{table}` twice")));
                 }
-                (WriteMode::Append, EarlierOutput::Files { written, existing: existing @ 1.. })
-                    if !is_replaced =>
-                {
+                (WriteMode::Append, _) if can_double || has_other_rows => {
+                    return Err(refusal(&format!("double rows of `{table}`")));
+                }
+                (WriteMode::Append, EarlierOutput::Files { written, existing: existing @ 1.. }) => {
                     let (cause, remedy) = match existing < written {
                         true => ("the failed run's output is incomplete", "restore the missing files"),
                         false => ("the script or what it uses has changed", "undo the change"),
@@ -316,7 +358,8 @@ mod tests {
     use crate::schedules::{WrittenFiles, statements::tests::statements};
 
     /// Returns the lines that a rerun executes after the last has failed. `files` has a character for each
-    /// other line: how many of its two files exist, `-` if it wrote none, `i` for Iceberg, or `k` if with a key.
+    /// other line: how many of its two files exist, `-` if it wrote none, `i` for Iceberg, `k` if with a key,
+    /// `e` for an insert of no rows, `d` for a database without a key, or `o` for a release's record of Delta.
     fn lines(script: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
         lines_after_edit(script, script, files, is_overtaken)
     }
@@ -327,13 +370,15 @@ mod tests {
         let record = |(statement, kind): (&JobStatement, char)| {
             let files = (kind != '-').then(|| WrittenFiles {
                 job: String::new(),
-                paths: Vec::from_iter(kind.is_ascii_digit().then(|| "hdfs://nn/s".to_owned())),
-                count: if kind == 'k' { 0 } else { 2 },
+                paths: Vec::from_iter(
+                    (kind.is_ascii_digit() || "eo".contains(kind)).then(|| "hdfs://nn/s".to_owned()),
+                ),
+                count: if "ked".contains(kind) { 0 } else { 2 },
+                has_other_rows: kind == 'd',
             });
             StatementRecord::Plain(statement.definition).with(files)
         };
         let finished = Vec::from_iter(old.iter().zip(files.chars()).map(record));
-        let existing = Vec::from_iter(existing.iter().map(|it| it.unwrap_or(0)));
         let Repetition { skipped, rest } = Repetition::of(&finished, &existing, &statements, is_overtaken)?;
         let executed = statements[skipped..].iter().zip(rest).filter(|(_, (_, is_kept))| !is_kept);
         Ok(executed.map(|(statement, _)| statement.line).collect())
@@ -386,7 +431,16 @@ mod tests {
             ("DROP TABLE u", "", "i", Some(&[3])),
             ("DROP TABLE s;INSERT INTO u SELECT 1", "", "-i", None),
             ("DROP TABLE other.s", "", "i", None),
-            (declared, "", "i", None),
+            ("DROP TABLE s;CREATE TABLE s (a INT)", "", "e", Some(&[3, 4])),
+            ("DROP TABLE s;CREATE TABLE s (a INT)", "", "d", Some(&[3, 4])),
+            ("DROP TABLE s;CREATE TABLE s LIKE u", "", "i", None),
+            ("DROP TABLE s;CREATE TABLE s LIKE u", "", "d", None),
+            (declared, "", "i", Some(&[4])),
+            (declared, "", "e", Some(&[4])),
+            (declared, "", "d", Some(&[4])),
+            (delete, "", "-e", None),
+            (delete, "", "-d", Some(&[3])),
+            ("CALL system.delete_path('/other')", "", "-e", Some(&[3])),
             (declared, "", "2", Some(&[4])),
             (delete, "", "-i", None),
             (delete, "", "-0", None),
@@ -404,14 +458,43 @@ mod tests {
         }
         let renamed = "INSERT OVERWRITE s SELECT 1;INSERT INTO t SELECT * FROM same_path";
         assert_eq!(lines(renamed, "i", true), Ok(vec![1, 2]));
+        assert_eq!(lines(renamed, "e", true), Ok(vec![1, 2]));
+        assert_eq!(lines("TRUNCATE TABLE s;INSERT INTO t SELECT 1", "e", true), Ok(vec![2]));
     }
 
     #[test]
-    fn an_edited_insert_into_iceberg_is_repeated_only_with_a_key() {
+    fn an_insert_whose_rows_cannot_be_checked_is_repeated_only_with_a_key_or_without_rows() {
         let old = "INSERT INTO s SELECT 1;INSERT INTO t SELECT 2";
         let new = old.replace('1', "3");
-        assert_eq!(lines_after_edit(old, &new, "k", false), Ok(vec![1, 2]));
-        assert!(lines_after_edit(old, &new, "i", false).unwrap_err().contains("could double rows of `s`"));
+        for files in ["k", "e", "-"] {
+            assert_eq!(lines_after_edit(old, &new, files, false), Ok(vec![1, 2]), "{files}");
+        }
+        for files in ["i", "d", "o"] {
+            assert_eq!(lines(old, files, true), Ok(vec![2]), "{files}");
+            let error = lines_after_edit(old, &new, files, false).unwrap_err();
+            assert!(error.contains("could double rows of `s`"), "{files}: {error}");
+        }
+    }
+
+    #[test]
+    fn an_edit_does_not_change_a_table_twice() {
+        let add = "UPDATE s SET n = n + 2";
+        for (writes, files, expected) in [
+            (add, "2-", Some("line 2 could change `s` twice")),
+            (add, "22", Some("line 2 could change `s` twice")),
+            (add, "2", None),
+            ("UPDATE s SET n = 2", "22", None),
+            (&format!("INSERT OVERWRITE s SELECT 2;{add}"), "202", None),
+            (&format!("{add};UPDATE s SET m = 2"), "202", Some("line 2 could change `s` twice")),
+            ("INSERT INTO s SELECT 2;DELETE FROM s WHERE m", "202", Some("line 2 could double rows of `s`")),
+            ("INSERT INTO s SELECT 2;INSERT OVERWRITE s SELECT 2", "202", None),
+            ("DELETE FROM s WHERE m;INSERT INTO s SELECT 2", "2-d", None),
+        ] {
+            let old = format!("INSERT OVERWRITE u SELECT 1;{writes};INSERT INTO t SELECT 2");
+            let error = lines_after_edit(&old, &old.replace('1', "3"), files, false).err();
+            assert_eq!(error.is_some(), expected.is_some(), "{writes} with {files}: {error:?}");
+            assert!(error.unwrap_or_default().contains(expected.unwrap_or_default()), "{writes}");
+        }
     }
 
     #[test]

@@ -148,8 +148,11 @@ pub struct WrittenFiles {
     pub job: String,
     /// The paths of the tables. Empty if a listing does not show whose rows they have, as in Iceberg or Delta.
     pub paths: Vec<String>,
-    /// Without paths, 0 means that the tables have keys, so that a second insert may replace the first's rows.
+    /// 0 if the job wrote no files, or if the tables have keys, so that a second insert replaces the first's rows.
     pub count: u64,
+    /// Whether the job has added rows that no key and no counted file identifies, as to Kafka or a database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_rows: bool,
 }
 
 /// How far a run has come in its script, counting only the statements that make jobs.
@@ -311,7 +314,7 @@ impl RunRecord {
 impl WrittenFiles {
     /// Records the result of an `IF`, or with `false` that an `IF` has left a statement out.
     pub fn of_decision(holds: bool) -> Self {
-        Self { job: JobId(0).to_string(), paths: Vec::new(), count: u64::from(holds) }
+        Self { job: JobId(0).to_string(), paths: Vec::new(), count: u64::from(holds), has_other_rows: false }
     }
 }
 
@@ -326,7 +329,7 @@ impl StatementRecord {
         *definition
     }
 
-    /// Returns the files that the statement's job has committed, if it wrote any and they are known.
+    /// Returns the files that the statement's job has committed, if they are known.
     pub fn files(&self) -> Option<&WrittenFiles> {
         match self {
             Self::Plain(_) => None,

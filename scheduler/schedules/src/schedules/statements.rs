@@ -14,7 +14,7 @@ use thalweg_graph::{
     catalog::{Contents, Definition, Object},
     options::LOCAL_TIME_ZONE,
     parameters,
-    statement::{Action, Description, MovedFiles, Write, WriteMode},
+    statement::{Action, AffectedFiles, Description, Ownership, Write, WriteMode},
 };
 use thalweg_scheduler_core::planner::ScriptStatement;
 
@@ -32,8 +32,10 @@ pub struct JobStatement {
     pub(super) writes: Vec<Write>,
     /// Those of its targets that the script drops before it.
     pub(super) dropped: BTreeMap<String, DropEffect>,
-    pub(super) deletes_path: bool,
-    moved_files: MovedFiles,
+    pub(super) is_insert: bool,
+    pub(super) is_cumulative: bool,
+    moved_files: AffectedFiles,
+    deleted_files: AffectedFiles,
     /// The `IF` or `ELSE` of each branch around it, numbered in the script's order.
     pub(super) branches: Vec<usize>,
 }
@@ -43,7 +45,7 @@ pub struct JobStatement {
 pub(super) enum DropEffect {
     /// The `DROP` is repeated too, and a catalog creates the table anew.
     Recreates,
-    /// The table may keep its rows, as when it is only a declaration, or another job follows the `DROP`.
+    /// The table may keep its rows, as when another job follows the `DROP`.
     Unknown,
 }
 
@@ -66,18 +68,19 @@ impl Scope<'_> {
         if self.ignores_case { name.to_lowercase() } else { name.to_owned() }
     }
 
-    fn drop_of(&self, write: &Write, writer: (&str, &Description)) -> Option<DropEffect> {
+    fn drop_of(&self, write: &Write, writer: &Description) -> Option<DropEffect> {
         let declares = |it: &Description| declared_names(it).any(|name| name == write.name());
         let position =
             self.declarations.iter().rposition(|(_, it)| it.action == Action::Drop && declares(it))?;
         let since = &self.declarations[position..];
-        let may_have_connector = |(text, it): &(&str, &Description)| {
-            declares(it) && (text.contains("'connector'") || has_word(it, "like"))
-        };
+        let mut definitions = since.iter().map(|(_, it)| *it).chain([writer]).filter(|it| declares(it));
+        if definitions.clone().any(|it| it.ownership == Ownership::External) {
+            return None;
+        }
         let is_certain = position >= self.before_last_job
             && since[0].1.writes.iter().any(|dropped| dropped.target == write.target)
             && since.iter().all(|(_, it)| !matches!(it.action, Action::Use | Action::Else | Action::EndIf))
-            && !since.iter().chain([&writer]).any(may_have_connector);
+            && definitions.all(|it| it.ownership == Ownership::Managed);
         Some(if is_certain { DropEffect::Recreates } else { DropEffect::Unknown })
     }
 }
@@ -145,6 +148,7 @@ impl JobStatement {
         for (text, declaration) in scope.declarations.iter().rev() {
             let matters = declaration.action == Action::Use
                 || matches!(&declaration.action, Action::Set(key) if key == LOCAL_TIME_ZONE.name)
+                // Decides nothing, but the stored fingerprints of releases cover such a text.
                 || text.contains(LOCAL_TIME_ZONE.name)
                 || declared_names(declaration).any(|name| names.contains(name))
                 || !declaration.object_names.is_disjoint(&names);
@@ -187,18 +191,23 @@ impl JobStatement {
             line,
             names,
             writes: description.writes.iter().filter(changes_rows).cloned().collect(),
-            dropped: BTreeMap::from_iter(description.writes.iter().filter_map(|write| {
-                Some((write.name().to_owned(), scope.drop_of(write, (text, description))?))
-            })),
-            deletes_path: description.action == Action::Call && has_word(description, "delete_path"),
+            dropped: BTreeMap::from_iter(
+                description
+                    .writes
+                    .iter()
+                    .filter_map(|write| Some((write.name().to_owned(), scope.drop_of(write, description)?))),
+            ),
+            is_insert: description.is_insert,
+            is_cumulative: description.is_cumulative,
             moved_files: description.moved_files.clone(),
+            deleted_files: description.deleted_files.clone(),
             branches: scope.branches.clone(),
         }
     }
 
     /// Returns whether the statement moves the files of this directory away.
     pub(super) fn moves(&self, directory: &str) -> bool {
-        let MovedFiles::Path(source) = &self.moved_files else { return false };
+        let AffectedFiles::Path(source) = &self.moved_files else { return false };
         let source = match source.rsplit_once('/') {
             Some((parent, name))
                 if name.ends_with('*') && "part-".starts_with(name.trim_end_matches('*')) =>
@@ -212,18 +221,29 @@ impl JobStatement {
 
     /// Returns false only if the statement certainly moves no file of this directory.
     pub(super) fn may_move(&self, directory: &str) -> bool {
-        let MovedFiles::Path(source) = &self.moved_files else {
-            return self.moved_files == MovedFiles::Unknown;
-        };
-        let is_fixed = |part: &&str| !part.contains(['*', '?', '{', '[']);
-        let base = Vec::from_iter(source.split('/').take_while(is_fixed)).join("/");
-        let base = path_of(&base);
-        let directory = path_of(directory);
-        base.is_relative()
-            || directory.is_relative()
-            || directory.starts_with(base)
-            || base.starts_with(directory)
+        may_include(&self.moved_files, directory)
     }
+
+    /// Returns false only if the statement certainly deletes no file of the tables. Without `paths`, they may be
+    /// anywhere.
+    pub(super) fn may_delete(&self, paths: &[String]) -> bool {
+        match paths {
+            [] => self.deleted_files != AffectedFiles::None,
+            _ => paths.iter().any(|path| may_include(&self.deleted_files, path)),
+        }
+    }
+}
+
+fn may_include(files: &AffectedFiles, directory: &str) -> bool {
+    let AffectedFiles::Path(pattern) = files else { return *files == AffectedFiles::Unknown };
+    let is_fixed = |part: &&str| !part.contains(['*', '?', '{', '[']);
+    let base = Vec::from_iter(pattern.split('/').take_while(is_fixed)).join("/");
+    let base = path_of(&base);
+    let directory = path_of(directory);
+    base.is_relative()
+        || directory.is_relative()
+        || directory.starts_with(base)
+        || base.starts_with(directory)
 }
 
 /// Leaves out the scheme and the host, which a script need not write.
@@ -233,10 +253,6 @@ fn path_of(url: &str) -> &Path {
 
 fn declared_names(description: &Description) -> impl Iterator<Item = &str> {
     description.writes.iter().filter(|write| write.mode == WriteMode::Ddl).map(Write::name)
-}
-
-fn has_word(description: &Description, word: &str) -> bool {
-    description.names.iter().any(|name| name.eq_ignore_ascii_case(word))
 }
 
 fn lower_case(description: &mut Description) {
@@ -291,6 +307,7 @@ pub(super) mod tests {
         for (words, mode) in [
             ("OVERWRITE ", WriteMode::Overwrite),
             ("TRUNCATE TABLE ", WriteMode::Overwrite),
+            ("DELETE FROM ", WriteMode::Overwrite),
             ("INTO ", WriteMode::Append),
             ("UPDATE ", WriteMode::Update),
             ("REPLACE TABLE ", WriteMode::Recreate),
@@ -311,12 +328,24 @@ pub(super) mod tests {
             _ => Action::Other,
         };
         let moved_files = match text.split('\'').collect::<Vec<_>>()[..] {
-            ["LOAD DATA INPATH " | "CALL system.move_path(", path, ..] => MovedFiles::Path(path.to_owned()),
-            _ if text.starts_with("CALL") && !text.contains("delete_path") => MovedFiles::Unknown,
-            _ => MovedFiles::None,
+            ["LOAD DATA INPATH " | "CALL system.move_path(", path, ..] => {
+                AffectedFiles::Path(path.to_owned())
+            }
+            _ if text.starts_with("CALL") && !text.contains("delete_path") => AffectedFiles::Unknown,
+            _ => AffectedFiles::None,
+        };
+        let deleted = text.strip_prefix("CALL system.delete_path('").and_then(|rest| rest.strip_suffix("')"));
+        let ownership = match text {
+            _ if text.contains("'connector'") => Ownership::External,
+            _ if text.contains(" LIKE ") => Ownership::Unknown,
+            _ => Ownership::Managed,
         };
         Description {
             action,
+            deleted_files: deleted.map_or(AffectedFiles::None, |path| AffectedFiles::Path(path.to_owned())),
+            is_insert: text.contains("SELECT"),
+            is_cumulative: text.contains("n = n +"),
+            ownership,
             writes,
             names: lexer::names(text, false),
             object_names: lexer::object_names(text, false),

@@ -17,8 +17,7 @@ pub(super) fn of(statement: &Statement) -> Vec<Write> {
         Statement::Mutation(mutation) => {
             let mode = match mutation.kind {
                 MutationKind::Delete => Overwrite,
-                MutationKind::Update(_) => WriteMode::Update,
-                MutationKind::Merge { .. } => Append,
+                MutationKind::Update(_) | MutationKind::Merge { .. } => WriteMode::Update,
             };
             vec![Write { target: mutation.table.texts(), mode }]
         }

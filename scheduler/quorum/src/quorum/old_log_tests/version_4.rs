@@ -23,7 +23,12 @@ fn the_requests_of_an_earlier_build_are_read() {
     ];
     commands.extend(attempt(1, 0, &[("a", JobStatus::Finished), ("b", JobStatus::Failed)]));
     let Command::EndJob { files, .. } = &mut commands[3] else { panic!("the first job has no end") };
-    *files = Some(WrittenFiles { job: JobId(10).to_string(), paths: vec!["/staged".to_owned()], count: 2 });
+    *files = Some(WrittenFiles {
+        job: JobId(10).to_string(),
+        paths: vec!["/staged".to_owned()],
+        count: 2,
+        has_other_rows: false,
+    });
     let state = check_log(VERSION_4, commands, Format::Requests);
     assert_eq!(state.schedules().get("orders").unwrap().ends, [(RunStatus::Failed, 1)].into());
 }

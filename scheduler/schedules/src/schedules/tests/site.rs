@@ -103,7 +103,7 @@ impl Site {
         .unwrap();
         let statements = statements::tests::statements(&script);
         let crate::schedules::Repetition { skipped, rest } =
-            start.repetition(&statements, &vec![0; start.finished.len()]).unwrap();
+            start.repetition(&statements, &vec![Some(0); start.finished.len()]).unwrap();
         let ids = (self.jobs + 1..).map(JobId);
         let jobs: Vec<_> = ids.zip(script.split(';').skip(skipped).map(str::to_owned)).collect();
         if jobs.is_empty() {
