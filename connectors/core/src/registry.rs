@@ -47,7 +47,7 @@ use self::{capabilities::catalog_of, users::Users};
 use crate::{
     checkpoint_storage,
     condition::{Found, IsKnown, TopicProgress},
-    connector::{Connector, not_keyed, without_columns},
+    connector::{Connector, RowRouter, not_keyed, without_columns},
     environment::{ConnectorsConfig, Environment},
     error::{Error, Result},
     guarantees::{SinkGuarantees, SourceGuarantees},
@@ -183,6 +183,11 @@ impl ConnectorRegistry {
         let (columns, key) = (Arc::new(project(projection)?), project(key)?);
         let connector = self.of(table)?.capabilities().lookup.ok_or_else(|| not_keyed(table))?;
         Ok((connector.open_keyed_lookup(&self.env, table, columns, key)?, lookup))
+    }
+
+    /// Returns what names the part of a sink's table for each row, unless the primary key decides that.
+    pub fn row_router(&self, table: &TableDescriptor) -> Result<Option<RowRouter>> {
+        self.sink(table)?.row_router(table)
     }
 
     /// Returns a table's complete partitions with the `wanted` keys and values. A value may have wildcards.

@@ -1,19 +1,19 @@
 //! Implements [`Connector`] for the indexes of Elasticsearch and OpenSearch.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use arrow::datatypes::Schema;
+use arrow::{array::LargeStringArray, datatypes::Schema};
 use async_trait::async_trait;
 use datafusion::config::ConfigOptions;
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::{Capabilities, TableSink},
+    connector::{Capabilities, RowRouter, TableSink},
     error::{Error, Result},
     guarantees::SinkGuarantees,
     options::{DeclaredOptions, TableOptions},
     writer::{OpenWriter, SinkWriter},
 };
-use thalweg_formats::options::with_session_zone;
+use thalweg_formats::options::{session_zone, with_session_zone};
 use thalweg_graph::table::{SinkDescriptor, TableDescriptor};
 use thalweg_plan::changelog_mode::ChangelogMode;
 
@@ -59,6 +59,15 @@ impl TableSink for ElasticsearchConnector {
             )));
         }
         Ok(())
+    }
+
+    fn row_router(&self, table: &TableDescriptor) -> Result<Option<RowRouter>> {
+        let index = options::index(table)?;
+        if index.column().is_none_or(|name| table.primary_key.contains(name)) {
+            return Ok(None);
+        }
+        let zone = session_zone(TableOptions(&table.options));
+        Ok(Some(Box::new(move |rows| Ok(Arc::new(LargeStringArray::from(index.names(rows, zone)?))))))
     }
 
     /// An update could not find its document in an index that is named by the clock.

@@ -62,15 +62,6 @@ impl DocumentWriter {
         let (columns, key) = written_columns(table, &request.schema)?;
         let policy = LossPolicy::of(table);
         let is_updating = is_updating(&request.schema);
-        if is_updating
-            && request.attempt.number > 0
-            && let Some(column) = options.index.column().filter(|name| !table.primary_key.contains(name))
-        {
-            policy.possible(format!(
-                "the job has restarted, so a row whose `{column}` has changed may also remain in another index; to \
-                 avoid that, name a column of the primary key in `index`"
-            ));
-        }
         let string_count = key.iter().filter(|at| columns.field(**at).data_type().is_string()).count();
         let key_delimiter = options.key_delimiter.clone();
         let limits = options::flush(table);

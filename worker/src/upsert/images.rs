@@ -9,7 +9,7 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::error::Result;
-use thalweg_connector_core::last_rows::last_of_each_key;
+use thalweg_connector_core::{connector::RowRouter, last_rows::last_of_each_key};
 
 use crate::{operator::changelog, own_bytes::compacted, state::key_group::hashes};
 
@@ -23,13 +23,17 @@ pub enum ImageKind {
 pub struct ImageExtractor {
     pub schema: SchemaRef,
     pub key: Vec<usize>,
+    /// Its result is a further column of the key.
+    pub router: Option<RowRouter>,
     /// A row with a NULL in one of these fails the sink, so it has no image.
     pub not_null: Vec<usize>,
 }
 
 impl ImageExtractor {
     pub fn keys(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
-        hashes(rows.project(&self.key)?.columns(), rows.num_rows())
+        let mut columns = rows.project(&self.key)?.columns().to_vec();
+        columns.extend(self.router.as_ref().map(|route| route(rows)).transpose()?);
+        hashes(&columns, rows.num_rows())
     }
 
     /// Returns an image for each changed key that is wanted. `is_wanted` is also told whether it has a row.

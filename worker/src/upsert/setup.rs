@@ -65,8 +65,10 @@ impl UpsertRecovery {
         if key.len() != table.primary_key.len().max(1) {
             return Ok(None);
         }
-        let may_delete =
-            stable_columns(fragment, context).is_none_or(|stable| key.iter().any(|at| !stable.contains(at)));
+        let router = connectors.row_router(table)?;
+        let may_delete = router.is_some()
+            || stable_columns(fragment, context)
+                .is_none_or(|stable| key.iter().any(|at| !stable.contains(at)));
         let policy = LossPolicy::of(table);
         let subtask = Subtask { index: task.attempt.subtask.index, parallelism: task.parallelism };
         let interval: Duration = task.options.get(&options::CHECKPOINT_INTERVAL).unwrap_or_default();
@@ -106,7 +108,7 @@ impl UpsertRecovery {
         }
         let Some(log) = storage.map(|storage| UndoLog::new(storage, restore_point)) else { return Ok(None) };
         let not_null = columns.filter(|at| table.is_not_null(schema.field(*at).name())).collect();
-        let images = ImageExtractor { schema: Arc::clone(schema), key, not_null };
+        let images = ImageExtractor { schema: Arc::clone(schema), key, router, not_null };
         let mut recovery = Self::new(images, log, subtask, task.attempt.number, policy);
         recovery.may_delete = may_delete;
         recovery.is_logging = is_logging;

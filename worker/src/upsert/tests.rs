@@ -105,7 +105,7 @@ fn recovery(log: UndoLog, attempt: u32, parallelism: u32) -> UpsertRecovery {
         primary_key: Vec::new(),
         options: Default::default(),
     };
-    let images = ImageExtractor { schema: schema(), key: vec![0], not_null: Vec::new() };
+    let images = ImageExtractor { schema: schema(), key: vec![0], router: None, not_null: Vec::new() };
     UpsertRecovery::new(images, log, Subtask { index: 0, parallelism }, attempt, LossPolicy::of(&table))
 }
 

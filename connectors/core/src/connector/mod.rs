@@ -17,7 +17,7 @@ pub use self::{
     committer::{Committer, UndoableCommit},
     lookup::TableLookup,
     mutator::Mutator,
-    sink::{TableSink, refuse_overwrite},
+    sink::{RowRouter, TableSink, refuse_overwrite},
     source::{GeneratedRows, TableSource},
 };
 pub(crate) use self::{

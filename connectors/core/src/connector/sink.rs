@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
-use arrow::datatypes::Schema;
+use arrow::{
+    array::{ArrayRef, RecordBatch},
+    datatypes::Schema,
+};
 use async_trait::async_trait;
-use datafusion::config::ConfigOptions;
+use datafusion::{config::ConfigOptions, error::Result as RowsResult};
 use thalweg_graph::{
     table::{Committable, SinkDescriptor, TableDescriptor},
     task::Written,
@@ -17,6 +20,9 @@ use crate::{
     guarantees::SinkGuarantees,
     writer::{OpenWriter, SinkWriter},
 };
+
+/// Names the part of a table that stores each row, such as an index. Each part has its own row for a key.
+pub type RowRouter = Box<dyn Fn(&RecordBatch) -> RowsResult<ArrayRef> + Send + Sync>;
 
 /// Checks writes and opens their writers.
 #[async_trait]
@@ -38,6 +44,11 @@ pub trait TableSink: Send + Sync {
 
     /// Checks that a valid table supports the requested write for rows of `schema`.
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()>;
+
+    /// Returns `None` if the primary key alone decides where a row is stored.
+    fn row_router(&self, _table: &TableDescriptor) -> Result<Option<RowRouter>> {
+        Ok(None)
+    }
 
     /// Returns the changelog mode that the sink accepts.
     fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {

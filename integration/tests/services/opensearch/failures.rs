@@ -166,6 +166,31 @@ async fn a_stream_outlasts_a_killed_node() {
     assert_eq!(stored_counts(&node, "killed-*").await, [2_000; 4]);
 }
 
+/// The replay names other indexes, because it reads the clock again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_leaves_no_document_in_the_index_of_a_lost_attempt() {
+    let node = SearchNode::start(Product::OpenSearch2).unwrap();
+    let script = format!(
+        "{STREAMING} {} SET 'table.exec.source.rows-per-second' = '200';
+         SET 'restart-strategy.type' = 'fixed-delay'; SET 'restart-strategy.fixed-delay.attempts' = '200';
+         SET 'restart-strategy.fixed-delay.delay' = '2 s';
+         CREATE TABLE t (k BIGINT, begun TIMESTAMP_LTZ(3), n BIGINT, PRIMARY KEY (k) NOT ENFORCED)
+         WITH ({}, 'sink.bulk-flush.interval' = '50 ms', 'sink.bulk-flush.backoff.strategy' = 'DISABLED');
+         INSERT INTO t SELECT MOD(i, 2), MIN(CURRENT_ROW_TIMESTAMP()), COUNT(*) FROM numbers GROUP BY MOD(i, 2)",
+        numbers(3_000),
+        node.options("replayed-{begun|HH-mm-ss}")
+    );
+    let restart = async {
+        wait::until("documents", async || Ok(node.documents("replayed-*").await?.len() == 2)).await.unwrap();
+        let first = names(&node, "replayed-*").await;
+        tokio::task::block_in_place(|| node.restart()).unwrap();
+        first
+    };
+    let ((), first) = tokio::join!(run(&script), restart);
+    assert_eq!(stored_counts(&node, "replayed-*").await, [1_500; 2]);
+    assert_ne!(names(&node, "replayed-*").await, first);
+}
+
 #[tokio::test]
 async fn a_key_is_not_written_again_while_a_stalled_node_may_have_its_request() {
     let node = opensearch();
