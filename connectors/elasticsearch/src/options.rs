@@ -89,7 +89,6 @@ fn has_types(connector: &str) -> bool {
 pub struct SinkOptions {
     /// The URL of the bulk API on each node.
     pub endpoints: Vec<Url>,
-    pub index: IndexPattern,
     pub document_type: Option<String>,
     pub key_delimiter: String,
     /// The user and the password.
@@ -124,9 +123,9 @@ impl SinkOptions {
                 .filter(|time| !time.is_zero())
                 .unwrap_or(Duration::from_secs(default_s))
         };
+        index(table)?;
         Ok(Self {
             endpoints,
-            index: index(table)?,
             document_type: document_type.transpose()?.map(str::to_owned),
             key_delimiter: given.text(KEY_DELIMITER).unwrap_or("_").to_owned(),
             login: login(connector, given)?,
