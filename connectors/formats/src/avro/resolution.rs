@@ -55,9 +55,10 @@ impl ReadPlan {
                 Type::Int | Type::Long | Type::Date | Type::Time(_) | Type::Timestamp { .. },
                 Int8 | Int16 | Int32 | Int64,
             )
-            | (Type::Int | Type::Date, Date32)
-            | (Type::Int | Type::Long, Time32(_) | Time64(_))
-            | (Type::Long, Timestamp(..)) => ReadPlan::Integer(Rescale::NONE),
+            | (Type::Int | Type::Date, Date32) => ReadPlan::Integer(Rescale::NONE),
+            (Type::Int | Type::Long, Time32(to) | Time64(to)) | (Type::Long, Timestamp(to, _)) => {
+                ReadPlan::Integer(Rescale::between(writer.debezium_unit(id).unwrap_or(*to), *to))
+            }
             (Type::Time(from), Time32(to) | Time64(to))
             | (Type::Timestamp { unit: from, .. }, Timestamp(to, _)) => {
                 ReadPlan::Integer(Rescale::between(*from, *to))

@@ -52,6 +52,8 @@ pub struct RecordField {
 pub struct Schema {
     types: Vec<Type>,
     named: HashMap<String, TypeId>,
+    /// The units of Debezium's times, which are plain numbers without a logical type.
+    debezium_units: HashMap<TypeId, TimeUnit>,
     pub root: TypeId,
 }
 
@@ -91,6 +93,11 @@ impl Schema {
             (Some(only), None) => &self[*only],
             _ => &self[id],
         }
+    }
+
+    /// Returns the unit of a number that Debezium has marked as a time.
+    pub(super) fn debezium_unit(&self, id: TypeId) -> Option<TimeUnit> {
+        self.debezium_units.get(&id).copied()
     }
 
     /// Returns whether the items of an array may take no bytes.
@@ -141,7 +148,9 @@ impl Schema {
                 None => return self.add(kind, namespace),
             },
         };
-        Ok(self.push(added))
+        let id = self.push(added);
+        self.debezium_units.extend(debezium_unit(object).map(|unit| (id, unit)));
+        Ok(id)
     }
 
     fn add_named(&mut self, kind: &str, object: &Map<String, Value>, outer: &str) -> Result<TypeId, String> {
@@ -252,6 +261,15 @@ fn with_logical_type(base: Type, object: &Map<String, Value>) -> Type {
             _ => base,
         },
         _ => base,
+    }
+}
+
+fn debezium_unit(object: &Map<String, Value>) -> Option<TimeUnit> {
+    match object.get("connect.name")?.as_str()?.strip_prefix("io.debezium.time.")? {
+        "Time" | "Timestamp" => Some(TimeUnit::Millisecond),
+        "MicroTime" | "MicroTimestamp" => Some(TimeUnit::Microsecond),
+        "NanoTime" | "NanoTimestamp" => Some(TimeUnit::Nanosecond),
+        _ => None,
     }
 }
 

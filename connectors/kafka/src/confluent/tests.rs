@@ -209,6 +209,22 @@ async fn records_of_many_schemas_keep_their_order_and_get_defaults() {
 }
 
 #[tokio::test]
+async fn a_time_of_debezium_has_the_unit_of_its_name() {
+    let field = |name: &str, kind: &str| json!({"name": name, "type": {"type": "long", "connect.name": format!("io.debezium.time.{kind}")}});
+    let fields = [
+        field("a", "MicroTimestamp"),
+        field("b", "Timestamp"),
+        field("c", "MicroTime"),
+        field("n", "NanoTime"),
+    ];
+    let registry = ScriptedRegistry::start(vec![found(&record(json!(fields)))]).await;
+    let declared = ["a TIMESTAMP(3)", "b TIMESTAMP(6)", "c TIME(3)", "n BIGINT"];
+    let two_thousand = [0xA0, 0x1F];
+    let rows = decode(registry.client(&[]), &declared, &[framed(1, &two_thousand.repeat(4))]).await;
+    assert_eq!(texts(&rows.unwrap()), ["1970-01-01T00:00:00.002|1970-01-01T00:00:02|00:00:00.002|2000"]);
+}
+
+#[tokio::test]
 async fn a_schema_may_refer_to_other_subjects_or_be_no_record() {
     let mut outer = found(&record(json!([{"name": "kind", "type": "n.kind"}])));
     outer.1["references"] = json!([{"name": "n.kind", "subject": "kinds", "version": 3}]);
