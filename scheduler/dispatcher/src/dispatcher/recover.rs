@@ -81,7 +81,8 @@ async fn recover(
 }
 
 /// Returns the sink outputs in the manifest. Manifests hold no secrets, so missing options are filled in from
-/// the new job's sink for the same table. The options `sink.restore.*` always come from the new job.
+/// the new job's sink for the same table, or else from one that differs only in `table-name`, as the tables of a
+/// `jdbc` catalog do. The options `sink.restore.*` always come from the new job.
 fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
     let with_secrets = manifest.sinks.iter().map(|output| {
         let same = |new: &&SinkOutput| {
@@ -91,7 +92,12 @@ fn outputs(manifest: &Manifest, sinks: &[SinkOutput]) -> Vec<SinkOutput> {
         let mut output = output.clone();
         let options = &mut output.sink.table.options;
         options.retain(|key, _| !key.starts_with("sink.restore."));
-        if let Some(new) = sinks.iter().find(same) {
+        let has_same_login = |new: &&SinkOutput| {
+            let new = &new.sink.table.options;
+            options.contains_key("table-name")
+                && options.iter().all(|(key, value)| key == "table-name" || new.get(key) == Some(value))
+        };
+        if let Some(new) = sinks.iter().find(same).or_else(|| sinks.iter().find(has_same_login)) {
             for (key, value) in &new.sink.table.options {
                 options.entry(key.clone()).or_insert_with(|| value.clone());
             }
