@@ -58,6 +58,8 @@ pub struct Column {
     pub is_nullable: bool,
     /// True for PostgreSQL's `GENERATED ALWAYS AS IDENTITY`.
     pub is_always_identity: bool,
+    /// True for MySQL's `AUTO_INCREMENT`.
+    pub is_auto_increment: bool,
     /// The type of the column if none is declared, from `SqlType::to_arrow`. `None` if no type can read it.
     pub inferred: Option<DataType>,
 }

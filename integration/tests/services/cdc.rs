@@ -4,6 +4,7 @@
 mod values;
 mod tables;
 mod errors;
+mod unlogged;
 mod drill;
 mod failover;
 mod sync_database;
@@ -186,6 +187,19 @@ impl Changelog {
             let missing = Vec::from_iter(expected.keys().filter(|row| !self.rows.contains_key(*row)).take(9));
             panic!("{surplus:#?} instead of {missing:#?}\n{}", messages(&mut self.process).await);
         }
+    }
+
+    /// Makes changes while the query is stopped, so that it sees the catalog only after all of them.
+    async fn miss(&self, server: &Server, changes: &[&str]) {
+        let reader = self.process.id().unwrap().to_string();
+        let signal = |name: &str| {
+            assert!(std::process::Command::new("kill").args([name, &reader]).status().unwrap().success());
+        };
+        signal("-STOP");
+        for change in changes {
+            server.run(change).await;
+        }
+        signal("-CONT");
     }
 
     async fn fails_with(mut self, parts: &[&str]) {

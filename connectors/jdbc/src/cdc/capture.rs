@@ -126,13 +126,7 @@ impl<'a> OpenLogTask<'a> {
             }
         }
         let snapshots = Vec::from_iter(stored.iter().map(|own| TableSnapshot::new(own.progress.clone())));
-        let gone = state.iter().flat_map(|state| state.tables.values()).map(|table| &table.declared);
-        for id in gone.filter(|id| job.declared.iter().all(|table| table.id != **id)) {
-            tracing::warn!(
-                "the job no longer reads table `{}`",
-                id.rsplit_once(' ').map_or(id.as_str(), |it| it.0)
-            );
-        }
+        let mut states = state.as_ref().map(|state| state.gone_tables(&job.declared)).unwrap_or_default();
         let restored = state.as_ref().map(|state| &state.log);
         let request = OpenLog {
             tables: &mut tables,
@@ -141,7 +135,6 @@ impl<'a> OpenLogTask<'a> {
             confirmed: job.confirmed.clone(),
         };
         let log = connection.open_log(request).await.map_err(|error| failed(job, error))?;
-        let mut states = BTreeMap::new();
         for (table, own) in tables.iter().zip(stored) {
             let key = table.select.order.clone();
             if matches!(own.progress, SnapshotProgress::Through(_)) && own.key != key {
@@ -358,8 +351,9 @@ impl<'a> OpenLogTask<'a> {
         }
         self.note_rewritten()?;
         for name in take(&mut self.changes.created) {
+            let is_read = |number: usize| self.tables[number].name == name && !self.log.is_replaced(number);
             let is_new = self.job.declared.iter().any(|table| table.options.matches(&name))
-                && self.tables.iter().all(|table| table.name != name);
+                && !(0..self.tables.len()).any(is_read);
             if is_new && self.tables[0].is_synced && self.exists(&name).await? {
                 return Err(synced_tables::changed(&name, "is new"));
             }

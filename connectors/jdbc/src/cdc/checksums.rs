@@ -1,7 +1,7 @@
-//! Finds out whether PostgreSQL's `ALTER TABLE .. USING` has changed values while it widened a type.
+//! Finds out whether PostgreSQL has changed a table's rows while it gave the table new files.
 //!
-//! Neither the log nor the catalog shows a `USING`. So the reader sums each column of the rows that it emits, and
-//! after a table was rewritten compares the sums of its altered columns with the server's.
+//! Neither the log nor the catalog shows the `USING` of an `ALTER TABLE`, or the `TRUNCATE` of a partition. So the
+//! reader counts the rows that it emits and sums each column, and after a rewrite compares that with the server.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    driver::change_log::{CapturedTable, RowChange},
+    driver::change_log::{CONVERTED, CapturedTable, ROW_COUNT, RowChange, TRUNCATED},
     schema::Mapped,
 };
 
@@ -37,7 +37,8 @@ impl ColumnChecksums {
             let sum = self.sums.get(name).copied().or(is_new(name).then_some(0))?;
             Some((name.clone(), sum))
         };
-        self.sums = summed.filter(|_| !table.is_upsert).filter_map(|it| with_sum(&it.column.name)).collect();
+        let names = summed.map(|mapped| mapped.column.name.clone()).chain([ROW_COUNT.to_owned()]);
+        self.sums = names.filter(|_| !table.is_upsert).filter_map(|name| with_sum(&name)).collect();
     }
 
     pub fn has_sum(&self, column: &str) -> bool {
@@ -55,6 +56,9 @@ impl ColumnChecksums {
         let weight =
             |change: &RowChange| i8::from(counts(change)) * if change.kind.adds_row() { 1 } else { -1 };
         let weights = Vec::from_iter(changes.iter().map(weight));
+        if let Some(count) = self.sums.get_mut(ROW_COUNT) {
+            *count += weights.iter().copied().map(i128::from).sum::<i128>();
+        }
         for (mapped, values) in emitted_columns(table).iter().zip(rows.columns()) {
             if let Some(sum) = self.sums.get_mut(&mapped.column.name) {
                 *sum = sum.wrapping_add(sum_of(values, &weights));
@@ -76,7 +80,8 @@ impl ServerChecksums {
     pub fn query(table: &CapturedTable, columns: &[String]) -> String {
         let sum = |name: &String| {
             let mapped = emitted_columns(table).iter().find(|mapped| mapped.column.name == *name);
-            mapped.and_then(sum_sql).unwrap_or_else(|| "sum(0)".to_owned())
+            let other = if name == ROW_COUNT { "count(*)" } else { "sum(0)" };
+            mapped.and_then(sum_sql).unwrap_or_else(|| other.to_owned())
         };
         let sums = Vec::from_iter(columns.iter().map(sum)).join(", ");
         format!("SELECT txid_current_snapshot(), {sums} FROM {}", table.select.table.sql)
@@ -104,9 +109,12 @@ impl ServerChecksums {
         });
     }
 
-    /// The log must have been read past all transactions that the query has seen.
-    pub fn matches(&self, emitted: &ColumnChecksums) -> bool {
-        self.checksums.sums.iter().all(|(name, sum)| emitted.sums.get(name).is_none_or(|own| own == sum))
+    /// Says why the emitted rows differ, if they do. The log must have been read past all transactions that the
+    /// query has seen.
+    pub fn difference(&self, emitted: &ColumnChecksums) -> Option<&'static str> {
+        let mut sums = self.checksums.sums.iter();
+        let (name, _) = sums.find(|(name, sum)| emitted.sums.get(*name).is_some_and(|own| own != *sum))?;
+        Some(if name == ROW_COUNT { TRUNCATED } else { CONVERTED })
     }
 }
 

@@ -31,8 +31,10 @@ const PUBLICATION: &str = "debezium.publication.name";
 const AUTOCREATE: &str = "debezium.publication.autocreate.mode";
 const CHUNK_ROWS: u64 = 8096;
 
-/// Makes the texts of values in PostgreSQL's log exact, and the same as in a query.
-const POSTGRES_SETTINGS: &str = "-c DateStyle=ISO -c extra_float_digits=3 -c bytea_output=hex";
+/// Makes the texts of values in PostgreSQL's log exact, and the same as in a query. A query fails if row security
+/// would hide rows from it.
+const POSTGRES_SETTINGS: &str =
+    "-c DateStyle=ISO -c extra_float_digits=3 -c bytea_output=hex -c row_security=off";
 
 const SHARED_OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
@@ -65,6 +67,7 @@ const SHARED_OPTIONS: &[OptionSpec] = &[
     option("debezium.snapshot.locking.mode", ValueType::Text, NO_EFFECT),
     option("debezium.min.row.count.to.stream.results", ValueType::Number, NO_EFFECT),
     option("debezium.decimal.handling.mode", ValueType::Text, NO_EFFECT),
+    option("debezium.bigint.unsigned.handling.mode", ValueType::Text, NO_EFFECT),
     option("debezium.heartbeat.interval.ms", ValueType::Number, NO_EFFECT),
     option("debezium.max.batch.size", ValueType::Number, NO_EFFECT),
     option("debezium.max.queue.size", ValueType::Number, NO_EFFECT),

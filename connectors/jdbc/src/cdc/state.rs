@@ -10,7 +10,9 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::table::Committable;
 
-use super::{backfill::AddedColumns, checksums::ColumnChecksums, snapshot::SnapshotProgress};
+use super::{
+    backfill::AddedColumns, checksums::ColumnChecksums, snapshot::SnapshotProgress, tables::DeclaredTable,
+};
 use crate::driver::change_log::LogPosition;
 
 /// The name of the only position. Its number is the version of the format.
@@ -37,9 +39,30 @@ pub struct TableState {
     pub progress: SnapshotProgress,
     #[serde(default, skip_serializing_if = "AddedColumns::is_unused")]
     pub added: AddedColumns,
+    /// Whether `sync_database` no longer reads it, while its copy may still have its rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_gone: bool,
 }
 
 impl ReaderState {
+    /// Warns of the tables that none of `declared` reads any more, and returns the states to keep of them.
+    pub fn gone_tables(&self, declared: &[DeclaredTable]) -> BTreeMap<String, TableState> {
+        let mut gone = BTreeMap::new();
+        for (id, table) in self.tables.iter() {
+            if declared.iter().any(|other| other.id == table.declared) {
+                continue;
+            }
+            if !table.is_gone {
+                let name = table.declared.rsplit_once(' ').map_or(table.declared.as_str(), |it| it.0);
+                tracing::warn!("the job no longer reads table `{name}`");
+            }
+            if !table.added.is_unused() {
+                gone.insert(id.clone(), TableState { is_gone: true, ..table.clone() });
+            }
+        }
+        gone
+    }
+
     pub fn encode(&self) -> Result<SplitPosition> {
         Ok(SplitPosition { split: SPLIT.to_owned(), position: committable::encode(self)?.0 })
     }

@@ -97,8 +97,8 @@ pub fn with_advice(mut error: Error) -> Error {
     if let Error::Invalid(message) | Error::Unsupported(message) = &mut error {
         if message.contains("without state") {
             message.push_str(
-                ". Drop the copies before `sync_database` starts without state, or they keep deleted rows; after a \
-                 dropped table, it is enough to restore the job",
+                ". Drop the copies before `sync_database` starts without state, or they keep deleted rows; if a \
+                 table was dropped and not created again, it is enough to restore the job",
             );
         } else if message.contains(" declare ") {
             message.push_str(

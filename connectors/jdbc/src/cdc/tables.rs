@@ -10,7 +10,7 @@ use thalweg_connector_core::{
     source::LoggedTable,
 };
 use thalweg_graph::table::{Column, TableDescriptor};
-use thalweg_plan::stream::changelog::with_weight;
+use thalweg_plan::{sql_type::SqlType, stream::changelog::with_weight};
 
 use super::{
     options::CdcOptions,
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     driver::{Connection, Select, change_log::CapturedTable},
     relation::Relation,
-    schema::TableName,
+    schema::{self, TableName},
 };
 
 pub const ACTION: &str = "read the changes of";
@@ -95,12 +95,26 @@ impl DeclaredTable {
             Some(name) => vec![name.clone()],
             None => matching(&self.options, connection).await?,
         };
+        if self.options.is_upsert && names.len() > 1 {
+            self.policy.found(
+                "`changelog-mode` is `upsert`, so rows of the pattern's tables with the same key would replace each \
+                 other: set it to `all`, or declare each table by itself",
+            )?;
+        }
         for name in names {
             let relation = describe(&self.options, connection, &name).await?;
             self.check(&relation)?;
             let id = format!("{}: {}", self.id, relation.table.sql);
-            let mut own = match stored.iter().find(|(known, _)| **known == id) {
-                Some((_, table)) => TableState::clone(table),
+            let known = stored.iter().find(|(known, _)| **known == id).map(|(_, table)| *table);
+            if known.is_some_and(|table| table.is_gone) {
+                self.policy.found(format!(
+                    "{} was dropped or left out and is back, and its copy may have rows of the former table: drop \
+                     that copy before you restore the job",
+                    relation.table.sql
+                ))?;
+            }
+            let mut own = match known.filter(|table| !table.is_gone) {
+                Some(table) => table.clone(),
                 None => {
                     // A table that has come to match a pattern has rows that the job has not seen.
                     let has_snapshot = self.options.has_snapshot || !stored.is_empty();
@@ -111,6 +125,7 @@ impl DeclaredTable {
                         key: Vec::new(),
                         progress,
                         added: Default::default(),
+                        is_gone: false,
                     }
                 }
             };
@@ -166,7 +181,32 @@ impl DeclaredTable {
                 table.primary_key.join(", ")
             )));
         }
+        let key = self.columns.iter().filter(|column| self.primary_key.contains(&column.name));
+        for Column { name, data_type, .. } in key.filter(|_| self.options.is_upsert) {
+            let stored = relation.column(name)?;
+            if data_type.parse().is_ok_and(|declared| may_round(&declared, stored)) {
+                return Err(Error::Invalid(format!(
+                    "`changelog-mode` is `upsert`, and the key `{name}` is {}, two values of which may be the same \
+                     {data_type}: declare it STRING",
+                    stored.definition
+                )));
+            }
+        }
         Ok(())
+    }
+}
+
+fn may_round(declared: &SqlType, stored: &schema::Column) -> bool {
+    let inferred = stored.inferred.as_ref().and_then(|inferred| SqlType::from_arrow(inferred).ok());
+    match (declared, inferred) {
+        (SqlType::String | SqlType::Varchar(_) | SqlType::Char(_), _) => false,
+        _ if stored.definition == "numeric" => true,
+        (SqlType::Decimal(_, scale), Some(SqlType::Decimal(_, stored))) => *scale < stored,
+        (_, Some(SqlType::Decimal(_, scale))) => scale > 0,
+        (SqlType::Float, Some(SqlType::Double)) => true,
+        (_, inferred) => inferred.is_some_and(|inferred| {
+            declared.with_stored_digits().second_digits().unwrap_or(0) < inferred.second_digits().unwrap_or(0)
+        }),
     }
 }
 

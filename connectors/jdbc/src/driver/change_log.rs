@@ -21,10 +21,13 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// What an error says after the name of a table.
 pub const TRUNCATED: &str = "has lost rows by `TRUNCATE` or with a partition, and the log does not say which: empty the \
                              job's sinks and start it without state, and ask the table's owner to use `DELETE`";
-pub const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema change, or is no longer \
-                            published: unless its rows are the same, start the job without state";
+pub const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema change: unless its rows are \
+                            the same, start the job without state";
 pub const CONVERTED: &str = "may have values that `ALTER TABLE` has converted, and the log does not have them: start the \
                              job without state";
+
+/// Stands for the number of rows among the names of columns, none of which is empty.
+pub const ROW_COUNT: &str = "";
 
 /// The text of each column of a primary key. Binary values are hexadecimal, and instants are microseconds.
 pub type KeyText = Vec<String>;
@@ -72,8 +75,14 @@ pub trait ChangeLog: Send {
     }
 
     /// Returns the columns whose values `ALTER TABLE` may have changed since the last call, each with its table.
+    /// [`ROW_COUNT`] is among them if a partition may have been truncated.
     fn take_rewritten(&mut self) -> Vec<(usize, String)> {
         Vec::new()
+    }
+
+    /// Returns whether the log must be opened again to read the table that now has this one's name.
+    fn is_replaced(&self, _table: usize) -> bool {
+        false
     }
 
     /// Converts the columns that the driver has read in another type than the declared one.
@@ -207,12 +216,28 @@ pub struct TableDefinition {
     pub columns: Vec<ColumnDefinition>,
     /// Whether the columns were described at a later position than the one from which the log was read.
     pub is_assumed: bool,
+    /// How many of the table's next DDL statements those columns already reflect.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub applied_statements: u32,
     /// PostgreSQL's columns. Its log has no DDL, so they are compared with the catalog.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attributes: Vec<PgAttribute>,
     /// The `relfilenode` of the table and of each partition, by id. Rewriting the rows changes it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<u32, u32>,
+    /// `None` unless the publication has all of the table's changes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub publication: Option<PgPublication>,
+}
+
+/// What tells whether a publication has been the same for a table all along.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PgPublication {
+    /// The transaction that has last set its options or its owner.
+    pub xmin: u32,
+    pub owner: u32,
+    /// The id of the row that adds the table or its schema. It is 0 with `FOR ALL TABLES`.
+    pub entry: u32,
 }
 
 /// A row of `pg_attribute`.
@@ -236,6 +261,14 @@ pub struct ColumnDefinition {
     /// Empty after `ALTER TABLE`, until the column has been described again.
     pub type_name: String,
     pub collation: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_nullable: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_auto_increment: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// Flink's `RowKind`.

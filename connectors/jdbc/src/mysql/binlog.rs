@@ -10,6 +10,7 @@ use super::{
     error::permanent,
     gtids::GtidSet,
     literal::{quoted, string},
+    logged_statement::VERSIONED,
 };
 use crate::{
     driver::{
@@ -123,16 +124,16 @@ impl BinlogServer {
                      ask the administrator for `gtid_mode` = ON",
                 )?;
             }
-            if let Some(what) = self.unlogged_cascade(client, &table.name).await? {
+            if let Some(what) = self.unlogged_changes(client, &table.name).await? {
                 report(&format!("{} {what}", table.select.table.sql))?;
             }
         }
         Ok(())
     }
 
-    /// Says which foreign key changes the table's rows without logging them. InnoDB does that by itself, unless the
-    /// server takes it over, as MySQL 9.6 does.
-    pub async fn unlogged_cascade(
+    /// Says why the log does not have the table's changes as queries see them. InnoDB cascades a foreign key without
+    /// logging it, unless the server takes that over, as MySQL 9.6 does.
+    pub async fn unlogged_changes(
         &self,
         client: &mut Client,
         table: &TableName,
@@ -144,6 +145,9 @@ impl BinlogServer {
         let name = format!("{}.{}", quoted(table.schema.as_deref().unwrap_or_default()), quoted(&table.name));
         let definition = client.query(&format!("SHOW CREATE TABLE {name}")).await?.concat().pop().flatten();
         let definition = definition.unwrap_or_default();
+        if definition.lines().any(|line| line.starts_with(')') && line.contains(" WITH SYSTEM VERSIONING")) {
+            return Ok(Some(VERSIONED.to_owned()));
+        }
         let mut constraints =
             definition.lines().filter_map(|line| line.trim_start().strip_prefix("CONSTRAINT "));
         let name = constraints.find_map(|line| {

@@ -1,5 +1,7 @@
 //! Implements [`ChangeLog`] by reading the binlog as a replica.
 
+mod lookahead;
+
 use std::{sync::Arc, time::Duration};
 
 use arrow::array::RecordBatch;
@@ -8,8 +10,12 @@ use bytes::Buf as _;
 use futures::{FutureExt as _, StreamExt as _};
 use mysql_async::{
     BinlogStream,
-    binlog::events::{Event, EventData, RowsEventData, TableMapEvent},
+    binlog::{
+        StatusVarKey,
+        events::{Event, EventData, RowsEventData, StatusVarVal, StatusVars, TableMapEvent},
+    },
 };
+use mysql_common::constants::SqlMode;
 use tokio::time::timeout;
 
 use super::{
@@ -55,6 +61,8 @@ pub struct MySqlLog {
     /// The tables that are new to a restored job. Their events are skipped up to where they were described.
     added: Vec<usize>,
     described_at: BinlogOffset,
+    /// While the log is read ahead, whether each table has had rows.
+    has_rows_ahead: Option<Vec<bool>>,
     /// Its `gtids`, `name` and `offset` are not kept up to date.
     position: LogPosition,
     gtids: Option<GtidSet>,
@@ -85,6 +93,7 @@ impl MySqlLog {
         let described_at = server.end(&mut client).await?;
         let mut tables = Vec::new();
         let mut added = Vec::new();
+        let is_assumed = restored.is_none() && settings.start != LogStart::Latest;
         for (number, table) in captured.iter_mut().enumerate() {
             let columns = columns_of(&table.select.table);
             if columns != columns_of(&describe::table(&mut client, &url, &table.name).await?) {
@@ -95,7 +104,6 @@ impl MySqlLog {
             }
             let stored = restored.and_then(|at| at.tables.get(&table.id)).cloned();
             added.extend((restored.is_some() && stored.is_none()).then_some(number));
-            let is_assumed = restored.is_none() && settings.start != LogStart::Latest;
             let definition =
                 stored.unwrap_or(TableDefinition { columns, is_assumed, ..TableDefinition::default() });
             tables.push(BinlogTable::open(&mut client, &url, table, definition).await?);
@@ -112,6 +120,7 @@ impl MySqlLog {
             tables,
             added,
             described_at,
+            has_rows_ahead: None,
             gtids,
             read_bytes: offset.offset,
             offset,
@@ -120,6 +129,9 @@ impl MySqlLog {
             mark: BinlogOffset::default(),
             timeout: settings.timeout,
         };
+        if is_assumed {
+            log.read_ahead(settings.server_id).await?;
+        }
         log.store_definitions();
         Ok(log)
     }
@@ -154,10 +166,10 @@ impl MySqlLog {
             }
             Some(EventData::AnonymousGtidEvent(_)) => self.transaction = Some(OpenTransaction::default()),
             Some(EventData::QueryEvent(query)) => {
-                self.statement(&query.query(), &query.schema(), changes).await?
+                self.statement(&query.query(), &query.schema(), query.status_vars(), changes).await?
             }
             Some(EventData::ExecuteLoadQueryEvent(load)) => {
-                self.statement(&load.query(), &load.schema(), changes).await?
+                self.statement(&load.query(), &load.schema(), load.status_vars(), changes).await?
             }
             Some(EventData::TableMapEvent(map)) => self.table_map(&map, event.data()).await?,
             Some(EventData::RowsEvent(rows)) => {
@@ -197,7 +209,13 @@ impl MySqlLog {
         Ok(())
     }
 
-    async fn statement(&mut self, sql: &str, database: &str, changes: &mut ChangeBuffer) -> DriverResult<()> {
+    async fn statement(
+        &mut self,
+        sql: &str,
+        database: &str,
+        session: &StatusVars<'_>,
+        changes: &mut ChangeBuffer,
+    ) -> DriverResult<()> {
         if sql == "BEGIN" || sql.starts_with("XA START") {
             self.transaction.get_or_insert_default().has_begun = true;
             return Ok(());
@@ -209,10 +227,13 @@ impl MySqlLog {
             );
         }
         if !["COMMIT", "ROLLBACK"].contains(&sql) {
-            let statement = LoggedStatement::new(sql, database, self.server.ignores_case());
+            let mut statement = LoggedStatement::new(sql, database, self.server.ignores_case());
+            statement.is_strict = is_strict(session);
             changes.created.extend(statement.created());
             for number in 0..self.tables.len() {
-                if !self.added.contains(&number) {
+                if self.has_rows_ahead.is_some() {
+                    self.count_statement(&statement, number)?;
+                } else if !self.added.contains(&number) && !self.skip_statement(&statement, number) {
                     self.follow_statement(&statement, number, changes).await?;
                 }
             }
@@ -236,7 +257,9 @@ impl MySqlLog {
         let mut stated = Vec::new();
         if let Err(what) = statement.apply(&table.name, &mut table.definition.columns, &read, &mut stated) {
             // A job that goes on regardless describes the table again.
-            table.definition.columns.clear();
+            if statement.loses_columns(&table.name, &what) {
+                table.definition.columns.clear();
+            }
             changes.losses.push((number, what));
         }
         let has_other_columns = table.definition.columns != earlier;
@@ -244,10 +267,10 @@ impl MySqlLog {
             changes.altered.push(number);
             let checked = async {
                 table.describe_altered(&mut self.client, &self.url).await?;
-                self.server.unlogged_cascade(&mut self.client, &table.name).await
+                self.server.unlogged_changes(&mut self.client, &table.name).await
             };
             match checked.await {
-                Ok(cascade) => changes.losses.extend(cascade.map(|what| (number, what))),
+                Ok(unlogged) => changes.losses.extend(unlogged.map(|what| (number, what))),
                 // A later statement of the log says what has become of the table.
                 Err(error) if error.kind == ErrorKind::NoTable => {}
                 Err(error) => return Err(error),
@@ -280,7 +303,9 @@ impl MySqlLog {
             if !transaction.tables.contains(&(map.table_id(), number)) {
                 transaction.tables.push((map.table_id(), number));
             }
-            if !self.added.contains(&number) {
+            if let Some(has_rows) = &mut self.has_rows_ahead {
+                has_rows[number] = true;
+            } else if !self.added.contains(&number) {
                 has_described |= table.set_layout(&mut self.client, &self.url, map, body).await?;
             }
         }
@@ -345,6 +370,13 @@ impl MySqlLog {
             self.last_change.offset = self.read_bytes;
         }
     }
+}
+
+fn is_strict(session: &StatusVars<'_>) -> bool {
+    let strict = SqlMode::MODE_STRICT_TRANS_TABLES | SqlMode::MODE_STRICT_ALL_TABLES;
+    session.get_status_var(StatusVarKey::SqlMode).is_some_and(
+        |variable| matches!(variable.get_value(), Ok(StatusVarVal::SqlMode(mode)) if mode.get().intersects(strict)),
+    )
 }
 
 #[async_trait]

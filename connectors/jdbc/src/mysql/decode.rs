@@ -48,7 +48,8 @@ impl Unreadable {
             Self::NoTimeOfDay => format!("{value} is no time of day; declare the column STRING"),
             Self::NoBoolean => {
                 format!(
-                    "{value} is neither 0 nor 1; add `tinyInt1isBit=false` to `url`, or declare the column TINYINT"
+                    "{value} is neither 0 nor 1; add `tinyInt1isBit=false` to `url`, or declare the column TINYINT. \
+                     For `mysql-cdc`, set `jdbc.properties.tinyInt1isBit` to `false`"
                 )
             }
             Self::NotUtf8 => "it is not UTF-8; declare the column BYTES".to_owned(),

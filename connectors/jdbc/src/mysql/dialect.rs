@@ -132,7 +132,8 @@ impl Dialect for MySql {
     }
 
     fn find_logged_tables(&self) -> &'static str {
-        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE = 'BASE TABLE' \
+        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
+         WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
          AND TABLE_SCHEMA NOT IN ('mysql', 'performance_schema', 'sys') ORDER BY 1, 2"
     }
 

@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::{
 
 use super::stated_type;
 use crate::{
-    driver::change_log::{ColumnDefinition, REPLACED, TRUNCATED},
+    driver::change_log::{CONVERTED, ColumnDefinition, REPLACED, TRUNCATED},
     schema::TableName,
 };
 
@@ -28,8 +28,15 @@ const NO_COLUMN: [&str; 12] = [
     "VECTOR",
 ];
 
-const NOT_ROWS: &str = "was changed by a session with `binlog_format` STATEMENT or MIXED, so the log lacks the rows: \
-                        ask the administrator for ROW in all sessions, and start the job without state";
+const NOT_ROWS: &str = "may have been changed by a session with `binlog_format` STATEMENT or MIXED, also through a \
+                        trigger or a view, and the log lacks such rows: ask the administrator for ROW in all \
+                        sessions, and start the job without state";
+pub const VERSIONED: &str = "is system-versioned, so the log mixes its history with its rows: leave it out, or ask its \
+                             owner for `DROP SYSTEM VERSIONING`";
+
+/// The databases and tables that the server, Amazon RDS and Percona's tools write by statements.
+const MAINTENANCE_DATABASES: [&str; 2] = ["mysql", "percona"];
+const MAINTENANCE_TABLES: [&str; 2] = ["checksums", "heartbeat"];
 
 /// The name of each column that a statement has defined, and its type as the server would show it.
 pub type StatedTypes = Vec<(String, String)>;
@@ -41,6 +48,8 @@ pub struct LoggedStatement {
     database: String,
     /// `lower_case_table_names`.
     ignores_case: bool,
+    /// Whether the session's `sql_mode` refuses a value that does not fit, rather than replacing it.
+    pub is_strict: bool,
 }
 
 impl LoggedStatement {
@@ -53,7 +62,7 @@ impl LoggedStatement {
         if starts(&tokens, &["SET", "STATEMENT"]) {
             tokens.drain(..tokens.iter().position(|token| is(token, "FOR")).map_or(0, |at| at + 1));
         }
-        Self { tokens, database: database.to_owned(), ignores_case }
+        Self { tokens, database: database.to_owned(), ignores_case, is_strict: true }
     }
 
     /// Returns the names of the tables that the statement may have created.
@@ -80,6 +89,11 @@ impl LoggedStatement {
                 .is_some_and(|(altered, _)| self.is_same_table(&altered, table))
     }
 
+    /// Returns whether the table's columns are unknown after [`apply`](Self::apply) has failed with `what`.
+    pub fn loses_columns(&self, table: &TableName, what: &str) -> bool {
+        what == REPLACED || (self.alters(table) && what != TRUNCATED)
+    }
+
     /// Applies the statement to the table's columns. Fails if it changes rows, or drops a column that is `read`.
     pub fn apply(
         &self,
@@ -89,6 +103,7 @@ impl LoggedStatement {
         stated: &mut StatedTypes,
     ) -> Result<(), String> {
         let Some((verb, rest)) = self.tokens.split_first() else { return Ok(()) };
+        let ignores_errors = starts(skip(rest, &["ONLINE"]), &["IGNORE"]);
         let rest = skip(rest, &["ONLINE", "IGNORE"]);
         let is_table =
             |tokens: &[Token]| tokens.first().is_some_and(|word| is(word, "TABLE") || is(word, "TABLES"));
@@ -107,10 +122,20 @@ impl LoggedStatement {
             "CREATE" if starts(rest, &["OR", "REPLACE", "TABLE"]) && names(before_values(&rest[3..])) => {
                 REPLACED
             }
-            "INSERT" | "REPLACE" | "UPDATE" | "DELETE" | "LOAD" if names(before_values(rest)) => NOT_ROWS,
+            // `SELECT` stands for the call of a function that writes.
+            "INSERT" | "REPLACE" | "UPDATE" | "DELETE" | "LOAD" | "SELECT" | "WITH"
+                if names(before_values(rest)) || !self.is_maintenance(rest) =>
+            {
+                NOT_ROWS
+            }
             "ALTER" if is_table(rest) => {
                 let Some((altered, clauses)) = self.table(optional(&rest[1..])) else { return Ok(()) };
                 if self.is_same_table(&altered, table) {
+                    let converts = |clause| may_convert(clause, columns, read, self.is_strict);
+                    // `IGNORE` deletes the rows that do not fit.
+                    if ignores_errors || split(clauses).any(converts) {
+                        return Err(CONVERTED.to_owned());
+                    }
                     return split(clauses).try_for_each(|clause| alter(clause, columns, read, stated));
                 }
                 if !(starts(clauses, &["EXCHANGE"]) || starts(clauses, &["CONVERT", "TABLE"]))
@@ -123,6 +148,20 @@ impl LoggedStatement {
             _ => return Ok(()),
         };
         Err(lost.to_owned())
+    }
+
+    /// Returns whether the tokens after the verb write a table that has no triggers and is no view.
+    fn is_maintenance(&self, tokens: &[Token]) -> bool {
+        let quoted = |token: &Token| matches!(token, Token::Word(word) if word.quote_style.is_some());
+        // In this form a server empties a `MEMORY` table after its restart.
+        if matches!(tokens, [from, database, Token::Period, table] if is(from, "FROM") && quoted(database) && quoted(table))
+        {
+            return true;
+        }
+        self.table(skip(tokens, &["LOW_PRIORITY", "INTO", "FROM"])).is_some_and(|(table, _)| {
+            MAINTENANCE_TABLES.contains(&table.name.as_str())
+                || MAINTENANCE_DATABASES.contains(&table.schema.as_deref().unwrap_or_default())
+        })
     }
 
     fn names(&self, mut tokens: &[Token], table: &TableName) -> bool {
@@ -156,6 +195,40 @@ impl LoggedStatement {
     }
 }
 
+/// Returns whether a clause of `ALTER TABLE` may give other values to a column that is `read`, whatever its type.
+fn may_convert(clause: &[Token], columns: &[ColumnDefinition], read: &[&str], is_strict: bool) -> bool {
+    let read_column = |token: &Token| {
+        let name = name(token).filter(|name| read.iter().any(|other| is_same_column(name, other)))?;
+        Some(&columns[position(columns, name)?])
+    };
+    let Some((verb, rest)) = clause.split_first() else { return false };
+    if is(verb, "ADD") && has(rest, &["PRIMARY", "KEY"]) {
+        return !is_strict && rest.iter().filter_map(read_column).any(|column| column.is_nullable);
+    }
+    let definition = optional(skip(rest, &["COLUMN"]));
+    let old = definition.first().and_then(read_column).filter(|_| is(verb, "MODIFY") || is(verb, "CHANGE"));
+    old.is_some_and(|old| {
+        let new =
+            defined(&old.name, definition.get(if is(verb, "CHANGE") { 2 } else { 1 }..).unwrap_or_default());
+        let is_generated = definition.windows(2).any(|pair| is(&pair[0], "AS") && pair[1] == Token::LParen);
+        is_generated
+            || (new.is_auto_increment && !old.is_auto_increment)
+            || (old.is_nullable && !new.is_nullable && !is_strict)
+    })
+}
+
+/// Returns a column without its type, which is described later.
+fn defined(name: &str, definition: &[Token]) -> ColumnDefinition {
+    let is_auto_increment = has(definition, &["AUTO_INCREMENT"]) || has(definition, &["SERIAL"]);
+    let is_required = is_auto_increment || has(definition, &["NOT", "NULL"]) || has(definition, &["PRIMARY"]);
+    ColumnDefinition {
+        name: name.to_owned(),
+        is_nullable: !is_required,
+        is_auto_increment,
+        ..Default::default()
+    }
+}
+
 /// Applies one clause of `ALTER TABLE`.
 fn alter(
     clause: &[Token],
@@ -174,6 +247,7 @@ fn alter(
         "DROP" | "TRUNCATE" | "EXCHANGE" | "CONVERT" if starts(rest, &["PARTITION"]) => {
             return Err(TRUNCATED.to_owned());
         }
+        "ADD" | "WITH" if starts(rest, &["SYSTEM", "VERSIONING"]) => return Err(VERSIONED.to_owned()),
         "DISCARD" | "IMPORT" => return Err(REPLACED.to_owned()),
         "CONVERT" => {
             let has_members = |type_name: &str| type_name.starts_with("enum") || type_name.starts_with("set");
@@ -211,6 +285,12 @@ fn alter(
         _ => stated_type::parse(definition.get(1..).unwrap_or_default()),
     };
     stated.extend(new.map(str::to_owned).zip(type_name));
+    let new = new.map(|new| match earlier.filter(|_| verb == "RENAME") {
+        Some(at) => {
+            ColumnDefinition { name: new.to_owned(), type_name: String::new(), ..columns[at].clone() }
+        }
+        None => defined(new, definition.get(1..).unwrap_or_default()),
+    });
     columns.retain(|column| !is_same_column(&column.name, old));
     let at = match definition {
         [.., first] if is(first, "FIRST") => Some(0),
@@ -220,10 +300,7 @@ fn alter(
         _ => earlier.filter(|_| verb != "ADD"),
     };
     if let Some(new) = new {
-        columns.insert(
-            at.unwrap_or(columns.len()),
-            ColumnDefinition { name: new.to_owned(), ..Default::default() },
-        );
+        columns.insert(at.unwrap_or(columns.len()), new);
     }
     Ok(())
 }
@@ -267,6 +344,10 @@ fn starts(tokens: &[Token], words: &[&str]) -> bool {
     tokens.len() >= words.len() && tokens.iter().zip(words).all(|(token, word)| is(token, word))
 }
 
+fn has(tokens: &[Token], words: &[&str]) -> bool {
+    (0..tokens.len()).any(|at| starts(&tokens[at..], words))
+}
+
 fn is(token: &Token, keyword: &str) -> bool {
     matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(keyword))
 }
@@ -290,6 +371,7 @@ mod tests {
             name: name.to_owned(),
             type_name: "int".to_owned(),
             collation: (name == "c").then(|| "latin1_bin".to_owned()),
+            ..ColumnDefinition::default()
         };
         let mut columns = ["a", "b", "c"].map(column).to_vec();
         let table = TableName { schema: Some("shop".to_owned()), name: "t".to_owned() };
@@ -322,6 +404,8 @@ mod tests {
             ("SET STATEMENT x = 1 FOR ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "a b c?"),
             ("ALTER TABLE other.t DROP a", "a b c"),
             ("REPLACE INTO checksums SELECT COUNT(*) FROM t", "a b c"),
+            ("INSERT INTO mysql.rds_heartbeat2 (id) VALUES (1)", "a b c"),
+            ("DELETE FROM `shop`.`in_memory`", "a b c"),
             ("DROP TEMPORARY TABLE t", "a b c"),
         ] {
             assert_eq!(after(sql), expected, "{sql}");
@@ -359,6 +443,8 @@ mod tests {
             ("ALTER TABLE u EXCHANGE PARTITION p WITH TABLE t", REPLACED),
             ("DROP DATABASE shop", REPLACED),
             ("UPDATE u JOIN t USING (a) SET b = 1", NOT_ROWS),
+            ("INSERT INTO other.with_trigger VALUES (1)", NOT_ROWS),
+            ("SELECT `shop`.`f`(1)", NOT_ROWS),
             ("ALTER TABLE t CHANGE a z INT", "has lost its column `a`"),
         ] {
             assert!(after(sql).starts_with(expected), "{sql}: {}", after(sql));

@@ -71,6 +71,8 @@ pub fn columns_of(table: &Table) -> Vec<ColumnDefinition> {
         name: column.name.clone(),
         type_name: column.type_name.clone(),
         collation: column.collation.clone(),
+        is_nullable: column.is_nullable,
+        is_auto_increment: column.is_auto_increment,
     };
     table.columns.iter().map(definition).collect()
 }
@@ -134,8 +136,10 @@ impl BinlogTable {
         }
         let current = columns_of(&describe::table(client, url, &self.name).await?);
         for column in known.iter_mut().filter(|column| column.type_name.is_empty()) {
-            *column =
-                position(&current, &column.name).map_or_else(|| column.clone(), |at| current[at].clone());
+            if let Some(at) = position(&current, &column.name) {
+                column.type_name.clone_from(&current[at].type_name);
+                column.collation.clone_from(&current[at].collation);
+            }
         }
         if known.is_empty() {
             *known = current;
@@ -159,12 +163,15 @@ impl BinlogTable {
     pub fn has_converted_values(&self, earlier: &[ColumnDefinition]) -> bool {
         self.select.columns.iter().any(|mapped| {
             let type_in = |columns: &[ColumnDefinition]| {
-                let type_name = columns[position(columns, &mapped.column.name)?].type_name.clone();
-                (!type_name.is_empty()).then(|| Column { type_name, ..Column::default() })
+                let ColumnDefinition { type_name, collation, .. } =
+                    columns[position(columns, &mapped.column.name)?].clone();
+                (!type_name.is_empty()).then(|| Column { type_name, collation, ..Column::default() })
             };
-            type_in(earlier)
-                .zip(type_in(&self.definition.columns))
-                .is_some_and(|(old, new)| !keeps_values(&old, &new))
+            type_in(earlier).zip(type_in(&self.definition.columns)).is_some_and(|(old, new)| {
+                !keeps_values(&old, &new)
+                    || !keeps_characters(&old, &new)
+                    || (mapped.field.data_type().is_string() && !keeps_text(&old, &new))
+            })
         })
     }
 
@@ -323,6 +330,24 @@ impl BinlogTable {
             (name, literal)
         };
         self.key.iter().zip(key).map(operands).collect()
+    }
+}
+
+/// Returns whether the new character set has all characters of the old one. The server replaces others by `?`.
+fn keeps_characters(old: &Column, new: &Column) -> bool {
+    let sets = [old, new].map(|column| column.collation.as_deref().and_then(|name| name.split('_').next()));
+    match sets {
+        [Some("ascii") | None, _] | [_, Some("utf8mb4") | None] => true,
+        [Some(old), Some(new)] => old == new || (new.starts_with("utf8") && old != "utf8mb4"),
+    }
+}
+
+/// Returns whether the values that a new type keeps also have the same text.
+fn keeps_text(old: &Column, new: &Column) -> bool {
+    match (Type::of(old), Type::of(new)) {
+        (Type::Integer(_), Type::Integer(_) | Type::Decimal(_, 0)) | (Type::Enum, Type::Text) => true,
+        (Type::Decimal(_, old), Type::Decimal(_, new)) => old == new,
+        (old, new) => old == new,
     }
 }
 

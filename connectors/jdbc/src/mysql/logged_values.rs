@@ -44,7 +44,7 @@ impl ValueConverter {
         definition: &ColumnDefinition,
         declared: &DataType,
     ) -> DriverResult<Self> {
-        let ColumnDefinition { name, type_name, collation } = definition.clone();
+        let ColumnDefinition { name, type_name, collation, .. } = definition.clone();
         let column = Column { name, type_name, collation, ..Column::default() };
         let stored = Type::of(&column);
         let is_string = declared.is_string();

@@ -17,7 +17,7 @@ use super::{
     replication::{ReplicationStream, StreamMessage},
     scan,
     slot::{self, lsn, refusal},
-    table_changes::{definition, loss, rewritten_columns},
+    table_changes::{definition, loss, publication, rewritten_columns},
     types::EPOCH_US,
 };
 use crate::{
@@ -25,8 +25,8 @@ use crate::{
     driver::{
         DriverResult, Select,
         change_log::{
-            ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, OpenLog, POLL_INTERVAL, REPLACED,
-            RowChange, RowKind, TRUNCATED, WithheldChanges,
+            ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, OpenLog, POLL_INTERVAL, RowChange,
+            RowKind, TRUNCATED, WithheldChanges,
         },
     },
     schema::TableName,
@@ -55,7 +55,7 @@ pub struct PostgresLog {
     last_relation: Option<u32>,
     mark: u64,
     catalog_checked: Instant,
-    /// The tables that were replaced, which is reported once.
+    /// The tables that were replaced or have left the publication, which is reported once.
     replaced: Vec<usize>,
     rewritten: Vec<(usize, String)>,
     held_bytes: Option<u64>,
@@ -79,14 +79,12 @@ impl PostgresLog {
         let mut rewritten = Vec::new();
         for (number, table) in captured.iter_mut().enumerate() {
             slot::check_identity(&session, table).await?;
-            let current = definition(&session, &table.select.table.sql).await?;
+            let current = definition(&session, &table.select.table.sql, &settings.publication).await?;
             let published = PublishedTable::open(&session, table, current.oid).await?;
             if let Some(stored) = restored.and_then(|at| at.tables.get(&table.id)) {
                 let columns = rewritten_columns(&table.select, stored, &current);
                 rewritten.extend(columns.into_iter().map(|name| (number, name)));
-                if let Some(what) =
-                    loss(&session, &settings.publication, &table.select, stored, &current).await?
-                {
+                if let Some(what) = loss(&session, &table.select, stored, &current).await? {
                     let found = table.policy.found(format!("{} {what}", table.select.table.sql));
                     found.map_err(|error| refusal(error.to_string()))?;
                 }
@@ -95,6 +93,9 @@ impl PostgresLog {
             tables.push(published);
         }
         let is_new = slot::publish(&session, settings, captured, version).await?;
+        for definition in definitions.values_mut() {
+            definition.publication = publication(&session, &settings.publication, definition.oid).await?;
+        }
         let (name, offset) = slot::prepare(&session, &mut replication, settings, restored, is_new).await?;
         let is_added = |id: &String| restored.is_none_or(|at| !at.tables.contains_key(id));
         if definitions.keys().any(is_added) {
@@ -137,16 +138,14 @@ impl PostgresLog {
             }
             PluginMessage::Relation { oid, has_full_identity, columns } => {
                 let parent = self.last_relation.replace(oid);
-                for table in
-                    self.tables.iter_mut().filter(|table| Some(table.oid) == parent && table.oid != oid)
-                {
-                    table.set_partition(oid, has_full_identity);
-                }
                 for number in 0..self.tables.len() {
                     if self.tables[number].oid == oid {
                         self.tables[number].set_columns(&self.session, &columns).await?;
                         changes.altered.push(number);
                         self.check_table(number, changes).await?;
+                    } else if Some(self.tables[number].oid) == parent {
+                        self.tables[number].set_partition(oid, has_full_identity);
+                        self.check_partition(number, oid, changes).await?;
                     }
                 }
             }
@@ -164,6 +163,7 @@ impl PostgresLog {
                 }
             }
             PluginMessage::Truncate { oids } => {
+                self.last_relation = None;
                 let truncated = self.tables.iter().enumerate().filter(|(_, table)| oids.contains(&table.oid));
                 changes.losses.extend(truncated.map(|(number, _)| (number, TRUNCATED.to_owned())));
             }
@@ -218,14 +218,36 @@ impl PostgresLog {
         Ok(())
     }
 
+    /// Finds a partition that was created, filled and dropped between two looks at the catalog.
+    async fn check_partition(
+        &mut self,
+        number: usize,
+        oid: u32,
+        changes: &mut ChangeBuffer,
+    ) -> DriverResult<()> {
+        let is_missing = |log: &Self| {
+            let known = log.position.tables.get(&log.tables[number].id);
+            known.is_some_and(|table| !table.partitions.contains(&oid))
+        };
+        if is_missing(self) {
+            // The transaction may have created it.
+            let open = self.transaction.iter().map(|open| open.transaction.to_string());
+            await_end(&self.session, open.collect()).await?;
+            self.check_table(number, changes).await?;
+            changes.losses.extend(is_missing(self).then(|| (number, TRUNCATED.to_owned())));
+        }
+        Ok(())
+    }
+
     async fn check_table(&mut self, number: usize, changes: &mut ChangeBuffer) -> DriverResult<()> {
         let table = &self.tables[number];
         let Some(known) = self.position.tables.get(&table.id) else { return Ok(()) };
-        let current = definition(&self.session, &table.select.table.sql).await?;
-        let loss = loss(&self.session, &self.publication, &table.select, known, &current).await?;
+        let current = definition(&self.session, &table.select.table.sql, &self.publication).await?;
+        let loss = loss(&self.session, &table.select, known, &current).await?;
         if let Some(what) = loss.filter(|_| !self.replaced.contains(&number)) {
             changes.losses.push((number, what.to_owned()));
-            self.replaced.extend((what == REPLACED).then_some(number));
+            self.replaced
+                .extend((current.oid != known.oid || current.publication.is_none()).then_some(number));
         }
         if current != *known && current.oid == known.oid {
             let columns = rewritten_columns(&table.select, known, &current);
@@ -303,6 +325,10 @@ impl ChangeLog for PostgresLog {
 
     fn take_rewritten(&mut self) -> Vec<(usize, String)> {
         std::mem::take(&mut self.rewritten)
+    }
+
+    fn is_replaced(&self, table: usize) -> bool {
+        self.replaced.contains(&table)
     }
 
     fn held_bytes(&self) -> Option<u64> {

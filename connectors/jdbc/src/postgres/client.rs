@@ -204,7 +204,10 @@ impl From<tokio_postgres::Error> for DriverError {
             None => ErrorKind::Permanent,
         };
         let advice = match error.code().map(SqlState::code) {
-            Some("42P01") => "; a name with capitals needs double quotes in `table-name`",
+            Some("42P01") => "; a name with capitals needs double quotes in the `table-name` of `jdbc`",
+            Some("42501") if message(&error).contains("affected by row-level security") => {
+                "; to read all rows, the user needs `ALTER ROLE .. BYPASSRLS`"
+            }
             Some("42P10") => "; give the declared primary key a unique index in the database",
             Some("428C9") => {
                 "; to let the database fill the column, leave it out of the declared columns, \

@@ -26,6 +26,10 @@ const IDENTITIES: &str = "
     SELECT oid::regclass::text, relreplident, relpersistence FROM pg_catalog.pg_class JOIN tree ON oid = id
     WHERE relkind = 'r'";
 
+/// Whether the publication `p` has all kinds of changes. Version 10 publishes no `TRUNCATE`.
+pub const PUBLISHES_ALL: &str =
+    "pubinsert AND pubupdate AND pubdelete AND to_json(p) ->> 'pubtruncate' IS DISTINCT FROM 'false'";
+
 pub fn refusal(message: String) -> DriverError {
     DriverError::new(ErrorKind::Permanent, message)
 }
@@ -95,6 +99,12 @@ pub async fn check_rights(
 /// make the server refuse its owner's updates.
 pub async fn check_identity(session: &Session, table: &CapturedTable) -> DriverResult<()> {
     let sql = &table.select.table.sql;
+    if table.is_upsert && has_deferrable_key(session, sql).await? {
+        return Err(refusal(format!(
+            "the primary key of {sql} is deferrable, so two rows may share it for a while: set `changelog-mode` to \
+             `all`"
+        )));
+    }
     for row in session.rows(&IDENTITIES.replace("$1", &string(sql))).await? {
         let [Some(name), Some(identity), Some(persistence)] = &row[..] else { continue };
         if persistence != "p" {
@@ -102,9 +112,7 @@ pub async fn check_identity(session: &Session, table: &CapturedTable) -> DriverR
                 "{name} is not logged: ask its owner for `ALTER TABLE {name} SET LOGGED`"
             )));
         }
-        if identity != "f"
-            && !(table.is_upsert && identity == "d" && !has_deferrable_key(session, sql).await?)
-        {
+        if identity != "f" && !(table.is_upsert && identity == "d") {
             let other =
                 if table.is_upsert || table.is_synced { "" } else { ", or set `changelog-mode` to `upsert`" };
             return Err(refusal(format!(
@@ -135,7 +143,7 @@ pub async fn publish(
     let name = &settings.publication;
     let quoted = Postgres.quote(name);
     let find = format!(
-        "SELECT pubinsert AND pubupdate AND pubdelete FROM pg_catalog.pg_publication WHERE pubname = {}",
+        "SELECT {PUBLISHES_ALL} FROM pg_catalog.pg_publication AS p WHERE pubname = {}",
         string(name)
     );
     let is_new = session.text(&find).await?.is_none();

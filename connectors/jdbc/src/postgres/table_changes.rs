@@ -5,12 +5,18 @@ use std::str::FromStr;
 use thalweg_plan::sql_type::SqlType;
 use tokio_postgres::types::Type;
 
-use super::{client::Session, condition::string, types::inferred};
+use super::{client::Session, condition::string, slot::PUBLISHES_ALL, types::inferred};
 use crate::driver::{
     DriverResult, Select,
-    change_log::{CONVERTED, ColumnDefinition, PgAttribute, REPLACED, TRUNCATED, TableDefinition},
+    change_log::{
+        CONVERTED, ColumnDefinition, PgAttribute, PgPublication, ROW_COUNT, TRUNCATED, TableDefinition,
+    },
 };
 
+const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema change, and its latest changes \
+                        cannot be read: start the job without state";
+const UNPUBLISHED: &str = "may have changes that were not published, because `ALTER PUBLICATION` has dropped or \
+                           filtered it, or set options: start the job without state";
 const ATTACHED: &str = "has got rows with an attached partition, and the log does not have them: start the job without \
                         state, and ask the table's owner to fill a partition after attaching it";
 const ADDED_AGAIN: &str = "has a column that was dropped and added again: start the job without state";
@@ -32,8 +38,31 @@ const TREE: &str = "
       UNION ALL SELECT inhrelid, depth + 1 FROM pg_catalog.pg_inherits JOIN tree ON inhparent = id)
     SELECT id, relfilenode FROM tree JOIN pg_catalog.pg_class ON oid = id ORDER BY depth, id";
 
+/// The fields of [`PgPublication`], if the publication `$1` has the table with the id `$2`. Only `pg_depend` has
+/// the entries for tables and for schemas in all versions. Looking a listed table up by name would need the right
+/// to use its schema.
+const PUBLICATION: &str = "
+    SELECT p.xmin, pubowner, (
+      SELECT min(objid) FROM pg_catalog.pg_depend AS a JOIN pg_catalog.pg_depend AS b USING (classid, objid)
+      WHERE a.refclassid = p.tableoid AND a.refobjid = p.oid
+        AND (b.refclassid, b.refobjid) IN ((c.tableoid, c.oid), (n.tableoid, n.oid)))
+    FROM pg_catalog.pg_publication AS p JOIN pg_catalog.pg_publication_tables USING (pubname),
+      pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
+    WHERE c.oid = $2 AND pubname = $1 AND schemaname = nspname AND tablename = relname";
+
+pub async fn publication(session: &Session, name: &str, table: u32) -> DriverResult<Option<PgPublication>> {
+    let sql = PUBLICATION.replace("$2", &table.to_string()).replace("$1", &string(name));
+    let sql = format!("{sql} AND {PUBLISHES_ALL}");
+    let of_row = |row: &Vec<Option<String>>| PgPublication {
+        xmin: parsed(row, 0),
+        owner: parsed(row, 1),
+        entry: parsed(row, 2),
+    };
+    Ok(session.rows(&sql).await?.first().map(of_row))
+}
+
 /// Returns what the table that has this name looks like now.
-pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDefinition> {
+pub async fn definition(session: &Session, table: &str, published_in: &str) -> DriverResult<TableDefinition> {
     let tree = session.rows(&TREE.replace("$1", &string(table))).await?;
     let oid = tree.first().map_or(0, |row| parsed(row, 0));
     let sql = format!(
@@ -51,7 +80,7 @@ pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDef
     let with_labels = |row: Vec<Option<String>>| {
         let mut texts = row.into_iter().map(Option::unwrap_or_default);
         let name = texts.next().unwrap_or_default();
-        ColumnDefinition { name, type_name: texts.next().unwrap_or_default(), collation: None }
+        ColumnDefinition { name, type_name: texts.next().unwrap_or_default(), ..ColumnDefinition::default() }
     };
     let enums = session.rows(&LABELS.replace("$1", &oid.to_string())).await?;
     Ok(TableDefinition {
@@ -60,6 +89,7 @@ pub async fn definition(session: &Session, table: &str) -> DriverResult<TableDef
         partitions: tree.iter().skip(1).map(|row| parsed(row, 0)).collect(),
         attributes: session.rows(&sql).await?.into_iter().map(attribute).collect(),
         files: tree.iter().map(|row| (parsed(row, 0), parsed(row, 1))).collect(),
+        publication: publication(session, published_in, oid).await?,
         ..TableDefinition::default()
     })
 }
@@ -71,19 +101,20 @@ fn parsed<T: FromStr + Default>(row: &[Option<String>], position: usize) -> T {
 /// Says what has happened to a table between two looks at the catalog, if the log lacks rows for it.
 pub async fn loss(
     session: &Session,
-    publication: &str,
     select: &Select,
     known: &TableDefinition,
     current: &TableDefinition,
 ) -> DriverResult<Option<&'static str>> {
-    let sql = format!(
-        "SELECT 1 FROM pg_catalog.pg_publication_tables WHERE pubname = {} \
-         AND to_regclass(format('%I.%I', schemaname, tablename))::oid = {}",
-        string(publication),
-        known.oid
-    );
-    if known.oid != current.oid || session.text(&sql).await?.is_none() {
+    if known.oid != current.oid {
         return Ok(Some(REPLACED));
+    }
+    let is_published = current.publication.as_ref().is_some_and(|new| {
+        let is_same =
+            |old: &PgPublication| old.entry == new.entry && (old.xmin == new.xmin || old.owner != new.owner);
+        known.publication.as_ref().is_none_or(is_same)
+    });
+    if !is_published {
+        return Ok(Some(UNPUBLISHED));
     }
     if known.partitions.iter().any(|id| !current.partitions.contains(id)) {
         return Ok(Some(TRUNCATED));
@@ -153,13 +184,18 @@ fn changed_values(
 
 /// Returns the columns that were altered while the table was rewritten, with or without a `USING`.
 pub fn rewritten_columns(select: &Select, known: &TableDefinition, current: &TableDefinition) -> Vec<String> {
-    if !is_rewritten(known, current) {
+    if known.oid != current.oid {
         return Vec::new();
     }
     let altered = read_columns(select, known, current).filter(|(old, new)| {
-        old.xmin != new.xmin && !(old.has_missing && has_same_type(old, new) && !is_number_or_string(new))
+        is_rewritten(known, current)
+            && old.xmin != new.xmin
+            && !(old.has_missing && has_same_type(old, new) && !is_number_or_string(new))
     });
-    altered.map(|(_, new)| new.name.clone()).collect()
+    // The `TRUNCATE` of a partition is not published, and looks like its `VACUUM FULL`. Its first file has its id.
+    let has_new_file = |id: &u32| current.files.get(id) != Some(known.files.get(id).unwrap_or(id));
+    let rows = current.partitions.iter().any(has_new_file).then(|| ROW_COUNT.to_owned());
+    altered.map(|(_, new)| new.name.clone()).chain(rows).collect()
 }
 
 /// Only these have checksums, which tell a `USING` from the filling in of a default.

@@ -8,7 +8,7 @@ use thalweg_integration::{
 use super::{Changelog, KINDS, Kind, Server};
 
 /// Creates a table with one row, and starts a query that has emitted it.
-async fn running(server: &Server, table: &str, more: &str) -> Changelog {
+pub async fn running(server: &Server, table: &str, more: &str) -> Changelog {
     server.create(table, "id int PRIMARY KEY, v int").await;
     server.run(&format!("INSERT INTO {table} VALUES (1, 1)")).await;
     let mut changelog = server.changes("", table, more);
@@ -176,7 +176,8 @@ async fn a_job_may_go_on_after_an_online_schema_change() {
 
 #[tokio::test]
 async fn a_session_that_logs_no_whole_rows_fails_the_job() {
-    for server in [Kind::MySql, Kind::MariaDb].map(Server::shared) {
+    // A logged statement fails all jobs of its server.
+    for server in &[Kind::MySql, Kind::MariaDb].map(Server::start) {
         for (table, before, after, expected) in [
             ("minimal", "SET binlog_row_image = MINIMAL", "", "`binlog_row_image` = FULL"),
             ("statements", "SET binlog_format = STATEMENT", "", "STATEMENT or MIXED"),
@@ -186,6 +187,11 @@ async fn a_session_that_logs_no_whole_rows_fails_the_job() {
             server.run(&format!("{before}; UPDATE {table} SET v = 2; {after}")).await;
             changelog.fails_with(&[table, expected]).await;
         }
+        let changelog = running(server, "viewed", "").await;
+        server
+            .run("CREATE VIEW w AS SELECT * FROM viewed; SET binlog_format = STATEMENT; UPDATE w SET v = 2")
+            .await;
+        changelog.fails_with(&["viewed", "STATEMENT or MIXED"]).await;
     }
 }
 
@@ -212,4 +218,23 @@ async fn postgres_needs_old_rows_and_a_free_slot() {
     let slot = ", 'slot.name' = 'busy', 'connection.max-retry-timeout' = '10 s'";
     let _first = running(server, "contested", slot).await;
     server.changes("", "contested", slot).fails_with(&["slot `busy` is in use", "`slot.name`"]).await;
+}
+
+#[tokio::test]
+async fn upserts_need_a_key_that_no_two_rows_share() {
+    let server = Server::shared(Kind::Postgres);
+    server.create("same_1", "id int PRIMARY KEY").await;
+    server.create("same_2", "id int PRIMARY KEY").await;
+    server.create("deferred", "id int PRIMARY KEY DEFERRABLE").await;
+    server.create("precise", "id numeric PRIMARY KEY").await;
+    server.create("timed", "id timestamp PRIMARY KEY").await;
+    for (table, key, expected) in [
+        ("same_[12]", "INT", "would replace each other"),
+        ("deferred", "INT", "is deferrable"),
+        ("precise", "DECIMAL(38, 18)", "declare it STRING"),
+        ("timed", "TIMESTAMP(3)", "declare it STRING"),
+    ] {
+        let columns = format!("id {key} PRIMARY KEY NOT ENFORCED");
+        server.changes(&columns, table, ", 'changelog-mode' = 'upsert'").fails_with(&[expected]).await;
+    }
 }

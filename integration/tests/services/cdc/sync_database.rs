@@ -155,9 +155,19 @@ async fn another_database_follows_on_a_cluster_and_goes_on_after_a_renamed_colum
         replication.await_equal("a", &client, job).await;
         cluster.restart_job_manager().await.unwrap();
         replication.evolve(&client, job).await;
-        let findings = client.jobs().why(job).await.unwrap().findings;
-        let log =
-            findings.iter().find(|finding| finding.code == "change-log").expect("no finding of the log");
+        let mut log = None;
+        let has_finding = async || {
+            log = client
+                .jobs()
+                .why(job)
+                .await?
+                .findings
+                .into_iter()
+                .find(|finding| finding.code == "change-log");
+            Ok(log.is_some())
+        };
+        wait::until("the finding of the log", has_finding).await.unwrap();
+        let log = log.unwrap();
         assert_eq!(log.cause.contains("slot holds"), from == Kind::Postgres, "{}", log.cause);
 
         let rename = "ALTER TABLE db_a RENAME COLUMN n TO amount";
@@ -254,4 +264,39 @@ async fn a_wider_type_with_other_values_stops_the_job() {
         replication.change(&format!("ALTER TABLE $_a {change}")).await;
         assert_contains(&failure_of(&client, job).await, &["`ALTER TABLE` has converted"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_comes_back_is_not_added_to_its_old_copy() {
+    let folder = tempfile::tempdir().unwrap();
+    let target = Server::start(Kind::Postgres);
+    let mut replication =
+        Replication::new(Server::shared(Kind::MySql), "back", &database(&target), folder.path()).await;
+    let create = |id: u32| format!("CREATE TABLE $_b (PRIMARY KEY (id)) SELECT {id} AS id");
+    let restoring = |error: &str| {
+        let checkpoint = error.split("run -s ").nth(1).and_then(|rest| rest.split(' ').next()).expect(error);
+        format!("SET 'execution.state-recovery.path' = '{checkpoint}'")
+    };
+    let client = async || Client::embedded(Options::default()).await.unwrap();
+    replication.change(&create(1)).await;
+    let mut first = client().await;
+    let job = replication.start(&mut first, "").await;
+    replication.await_equal("b", &first, job).await;
+    replication.change("DROP TABLE $_b; DELETE FROM $_a WHERE id = 1").await;
+    let error = failure_of(&first, job).await;
+
+    let mut second = client().await;
+    let job = replication.start(&mut second, &restoring(&error)).await;
+    replication.await_equal("a", &second, job).await;
+    replication.change(&create(2)).await;
+    let error = failure_of(&second, job).await;
+    assert_contains(&error, &["back_b", "drop that copy"]);
+
+    target.run("DROP TABLE back_b").await;
+    replication.script = replication.script.replace("'hostname'", "'on-data-loss' = 'warn', 'hostname'");
+    let mut third = client().await;
+    let job = replication.start(&mut third, &restoring(&error)).await;
+    replication.await_equal("b", &third, job).await;
+    third.jobs().cancel(job).await.unwrap();
+    failure_of(&third, job).await;
 }

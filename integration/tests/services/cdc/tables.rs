@@ -229,19 +229,12 @@ async fn a_reader_that_is_behind_decodes_rows_with_the_types_of_their_time() {
         let columns = "id INT, e STRING, s STRING, n BIGINT";
         let mut changelog = server.changes(columns, "behind", "");
         server.assert_adds_up(&mut changelog, columns, "behind").await;
-        let reader = changelog.process.id().unwrap().to_string();
-        let signal = |name: &str| {
-            assert!(std::process::Command::new("kill").args([name, &reader]).status().unwrap().success());
-        };
-        signal("-STOP");
-        server
-            .run(
-                "ALTER TABLE behind MODIFY e enum('b','a'), MODIFY s set('b','a'), MODIFY n int;
-                 INSERT INTO behind VALUES (2, 'a', 'a', -1); UPDATE behind SET n = 2 WHERE id = 2;
-                 ALTER TABLE behind MODIFY e enum('a','c','b'), MODIFY s set('a','c','b'), MODIFY n int unsigned",
-            )
-            .await;
-        signal("-CONT");
+        let changes = [
+            "ALTER TABLE behind MODIFY e enum('b','a'), MODIFY s set('b','a'), MODIFY n int",
+            "INSERT INTO behind VALUES (2, 'a', 'a', -1); UPDATE behind SET n = 2 WHERE id = 2",
+            "ALTER TABLE behind MODIFY e enum('a','c','b'), MODIFY s set('a','c','b'), MODIFY n int unsigned",
+        ];
+        changelog.miss(server, &changes).await;
         changelog.becomes(&[r#"{"id":1,"e":"a","s":"a","n":1}"#, r#"{"id":2,"e":"a","s":"a","n":-1}"#]).await;
         server.assert_adds_up(&mut changelog, columns, "behind").await;
     }
@@ -313,4 +306,47 @@ async fn a_job_starts_at_a_time_within_an_earlier_file_of_the_binlog() {
         }
         from(times[3] + 86_400).fails_with(&["after the server's time"]).await;
     }
+}
+
+#[tokio::test]
+async fn a_job_that_starts_in_the_past_reads_no_rows_with_other_columns() {
+    for server in [Kind::MySql, Kind::MariaDb].map(Server::start) {
+        let earliest = ", 'scan.startup.mode' = 'earliest-offset'";
+        server
+            .run(
+                "DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, a int, b int);
+                 ALTER TABLE t RENAME COLUMN a TO b, RENAME COLUMN b TO a;
+                 INSERT INTO t (id, a, b) VALUES (1, 2, 3); ALTER TABLE t ADD INDEX (a)",
+            )
+            .await;
+        let columns = "id INT, a INT, b INT";
+        let mut changelog = server.changes(columns, "t", earliest);
+        changelog.becomes(&[r#"{"id":1,"a":2,"b":3}"#]).await;
+        server.run("ALTER TABLE t MODIFY b int AFTER a; UPDATE t SET b = 4").await;
+        changelog.becomes(&[r#"{"id":1,"a":2,"b":4}"#]).await;
+
+        let mut changelog = server.changes(columns, "t", earliest);
+        assert!(!changelog.read().await);
+        changelog.fails_with(&["earlier rows", "after its last `ALTER TABLE`"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_user_who_is_no_superuser_reads_postgres() {
+    let server = Server::start(Kind::Postgres);
+    server.create("t", "id int PRIMARY KEY, v text").await;
+    server
+        .run(
+            "CREATE USER bob REPLICATION PASSWORD 'bob-secret'; GRANT SELECT ON t TO bob;
+             CREATE SCHEMA hidden; CREATE TABLE hidden.other (id int); CREATE PUBLICATION thalweg FOR ALL TABLES;
+             INSERT INTO t VALUES (1, 'a'); ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        )
+        .await;
+    let script = server.captured("t", "", "t", "").replace("alice", "bob") + "SELECT * FROM t";
+    Changelog::start(&script).fails_with(&["row-level security", "BYPASSRLS"]).await;
+    server.run("ALTER ROLE bob BYPASSRLS").await;
+    let mut changelog = Changelog::start(&script);
+    server.assert_adds_up(&mut changelog, "", "t").await;
+    server.run("UPDATE t SET v = 'b'").await;
+    server.assert_adds_up(&mut changelog, "", "t").await;
 }

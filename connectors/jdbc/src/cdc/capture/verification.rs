@@ -12,8 +12,11 @@ use crate::{
         snapshot::SnapshotProgress,
         state::{ReaderState, TableState},
     },
-    driver::change_log::{CONVERTED, CapturedTable, RowChange},
+    driver::change_log::{CONVERTED, CapturedTable, ROW_COUNT, RowChange},
 };
+
+const MAYBE_TRUNCATED: &str = "has a partition that was truncated or rewritten, and the log does not say which: after a \
+                               `TRUNCATE`, empty the job's sinks and start it without state";
 
 /// Returns the checksums of each table, by its id.
 pub(super) fn restored(
@@ -58,7 +61,7 @@ impl OpenLogTask<'_> {
             let table = &self.tables[number];
             match self.checksums.get_mut(table.id.as_str()).filter(|all| all.has_sum(&column)) {
                 Some(checksums) => Arc::make_mut(checksums).unverified.push(column),
-                None => report_conversion(table)?,
+                None => report(table, if column == ROW_COUNT { MAYBE_TRUNCATED } else { CONVERTED })?,
             }
             self.must_verify = true;
         }
@@ -81,8 +84,8 @@ impl OpenLogTask<'_> {
             self.verification = Some((number, ServerChecksums::parse(row, &columns)));
             self.catch_up().await?;
             let emitted = Arc::make_mut(self.checksums.entry(id.into()).or_default());
-            if self.verification.take().is_some_and(|(_, server)| !server.matches(emitted)) {
-                report_conversion(&self.tables[number])?;
+            if let Some(what) = self.verification.take().and_then(|(_, server)| server.difference(emitted)) {
+                report(&self.tables[number], what)?;
             }
             emitted.unverified.drain(..columns.len());
         }
@@ -90,6 +93,6 @@ impl OpenLogTask<'_> {
     }
 }
 
-fn report_conversion(table: &CapturedTable) -> Result<()> {
-    table.policy.found(format!("{} {CONVERTED}", table.select.table.sql))
+fn report(table: &CapturedTable, what: &str) -> Result<()> {
+    table.policy.found(format!("{} {what}", table.select.table.sql))
 }
