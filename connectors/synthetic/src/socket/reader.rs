@@ -130,7 +130,7 @@ impl SocketReader {
         for record in complete.split_inclusive(|byte| byte == delimiter).take(self.batch_rows) {
             self.start += record.len();
             let record = record.strip_suffix(&[*delimiter]).unwrap_or(record);
-            if *format == RecordFormat::Raw || !record.is_empty() {
+            if *format == RecordFormat::Raw || !matches!(record, b"" | b"\r") {
                 records.push(record);
             }
         }

@@ -72,7 +72,7 @@ async fn read(options: &[(&str, &str)], sent: impl Into<Vec<u8>>) -> Result<Vec<
 
 #[tokio::test]
 async fn records_end_at_the_delimiter_and_when_the_server_hangs_up() {
-    assert_eq!(read(&[], "1,a\n\n2,b\n3,c\n4,d").await.unwrap(), ["a|1", "b|2", "c|3", "d|4"]);
+    assert_eq!(read(&[], "1,a\n\n2,b\r\n\r\n3,c\n4,d").await.unwrap(), ["a|1", "b|2", "c|3", "d|4"]);
     let options = [("format", "debezium-json"), ("byte-delimiter", "0")];
     let update = "{\"before\":{\"id\":1},\n\"after\":{\"id\":2},\"op\":\"u\"}\0";
     assert_eq!(read(&options, update).await.unwrap(), ["|1|-1", "|2|1"]);
