@@ -48,12 +48,13 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-f210eff3");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-0b39377f");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
 pub const EARLIER_BUILD_IDS: &[&str] = &[
     LEGACY_STATE_BUILD_ID,
+    "0.1.0+encoding-f210eff3",
     "0.1.0+encoding-698758b1",
     "0.1.0+encoding-5af1f2af",
     "0.1.0+encoding-99f2926e",
