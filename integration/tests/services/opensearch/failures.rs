@@ -2,10 +2,13 @@
 
 use reqwest::Method;
 use serde_json::{Value, json};
+use thalweg::Client;
 use thalweg_integration::{
+    binary::binary,
     expect::assert_contains,
     jdbc::warnings,
     opensearch::{Product, SearchNode},
+    processes::{Cluster, ClusterConfig},
     wait,
 };
 use thalweg_process::test_ports::free_port;
@@ -169,26 +172,33 @@ async fn a_stream_outlasts_a_killed_node() {
 /// The replay names other indexes, because it reads the clock again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_leaves_no_document_in_the_index_of_a_lost_attempt() {
-    let node = SearchNode::start(Product::OpenSearch2).unwrap();
+    let node = opensearch();
+    let cluster = Cluster::start(ClusterConfig::new(binary(), 1, 1)).await.unwrap();
+    let mut client = Client::remote(&cluster.address, cluster.client_options()).await.unwrap();
+    let checkpoints = tempfile::tempdir().unwrap();
     let script = format!(
-        "{STREAMING} {} SET 'table.exec.source.rows-per-second' = '200';
-         SET 'restart-strategy.type' = 'fixed-delay'; SET 'restart-strategy.fixed-delay.attempts' = '200';
+        "{STREAMING} {} SET 'table.exec.source.rows-per-second' = '200'; SET 'parallelism.default' = '1';
+         SET 'execution.checkpointing.interval' = '10 min'; SET 'execution.checkpointing.dir' = '{}';
+         SET 'restart-strategy.type' = 'fixed-delay'; SET 'restart-strategy.fixed-delay.attempts' = '3';
          SET 'restart-strategy.fixed-delay.delay' = '2 s';
          CREATE TABLE t (k BIGINT, begun TIMESTAMP_LTZ(3), n BIGINT, PRIMARY KEY (k) NOT ENFORCED)
-         WITH ({}, 'sink.bulk-flush.interval' = '50 ms', 'sink.bulk-flush.backoff.strategy' = 'DISABLED');
+         WITH ({}, 'sink.bulk-flush.interval' = '50 ms');
          INSERT INTO t SELECT MOD(i, 2), MIN(CURRENT_ROW_TIMESTAMP()), COUNT(*) FROM numbers GROUP BY MOD(i, 2)",
         numbers(3_000),
+        checkpoints.path().display(),
         node.options("replayed-{begun|HH-mm-ss}")
     );
     let restart = async {
         wait::until("documents", async || Ok(node.documents("replayed-*").await?.len() == 2)).await.unwrap();
-        let first = names(&node, "replayed-*").await;
-        tokio::task::block_in_place(|| node.restart()).unwrap();
+        let first = names(node, "replayed-*").await;
+        cluster.kill_worker(0);
+        cluster.replace_worker(0).await.unwrap();
         first
     };
-    let ((), first) = tokio::join!(run(&script), restart);
-    assert_eq!(stored_counts(&node, "replayed-*").await, [1_500; 2]);
-    assert_ne!(names(&node, "replayed-*").await, first);
+    let (ended, first) = tokio::join!(client.sql(&script), restart);
+    ended.unwrap();
+    assert_eq!(stored_counts(node, "replayed-*").await, [1_500; 2]);
+    assert_ne!(names(node, "replayed-*").await, first);
 }
 
 #[tokio::test]
