@@ -150,7 +150,7 @@ impl LoggedStatement {
         Err(lost.to_owned())
     }
 
-    /// Returns whether the tokens after the verb write a table that has no triggers and is no view.
+    /// Returns whether the tokens after the verb look like a write of the server or of a known tool.
     fn is_maintenance(&self, tokens: &[Token]) -> bool {
         let quoted = |token: &Token| matches!(token, Token::Word(word) if word.quote_style.is_some());
         // In this form a server empties a `MEMORY` table after its restart.
