@@ -103,6 +103,9 @@ pub enum SourceEvent {
     Idle { split: u32 },
     /// The split has emitted all its rows. A later `Begin` may reuse its number.
     End { split: u32 },
+    /// The snapshot of a log's table begins or ends. The watermark waits for it, because its rows are in the order
+    /// of keys, not of time.
+    Snapshot { split: u32, is_running: bool },
 }
 
 /// Reads one subtask's splits of a table.

@@ -424,3 +424,22 @@ async fn late_rows_match_the_metric_and_are_not_duplicated_by_a_restart() {
     assert!(details["restarts"].as_u64() >= Some(1), "{details}");
     fixture.check("killed").await;
 }
+
+/// One subtask of the first window has the row, and the others pass the watermark on sooner.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_source_that_is_idle_between_rows_makes_no_result_of_a_window_late() {
+    let mut fixture = EmbeddedFixture::start(4).await;
+    fs::write(fixture.folder.path().join("t"), String::from_iter((1..=20).map(|n| format!("{n}\n"))))
+        .unwrap();
+    fixture.create("t", "n BIGINT, ts AS TO_TIMESTAMP_LTZ(n * 1000, 3), WATERMARK FOR ts AS ts").await;
+    let client = &mut fixture.client;
+    let script =
+        "SET 'table.exec.source.idle-timeout' = '20 ms'; SET 'table.exec.source.rows-per-second' = '10';
+        CREATE VIEW by_key AS SELECT window_time AS ts, COUNT(*) AS c
+        FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' SECOND))
+        GROUP BY n, window_start, window_end, window_time";
+    client.sql(script).await.unwrap();
+    let query = "SELECT SUM(c) FROM TABLE(TUMBLE(TABLE by_key, DESCRIPTOR(ts), INTERVAL '1' SECOND))
+                 GROUP BY window_start, window_end";
+    assert_eq!(rows(&client.sql(query).await.unwrap()), ["1"; 20]);
+}

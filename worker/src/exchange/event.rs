@@ -22,19 +22,23 @@ pub enum Signal {
     Idle,
     /// A checkpoint barrier. Everything before it belongs to the checkpoint.
     Barrier(Barrier),
-    /// Precedes each watermark of a table that several subtasks poll, and ends the producer's idleness.
+    /// Ends the producer's idleness.
     Announcement(Announcement),
+    /// The snapshot of a log's table begins or ends. Only the edge of that table has it.
+    Snapshot { is_running: bool },
 }
 
-/// Says that every subtask of a polled table is going to emit a watermark.
+/// Says that a source is going to emit a watermark.
 ///
-/// Each subtask announces `i64::MIN` at its start, and each task passes new announcements on. So a consumer
-/// knows which inputs have the table's rows. One that lacks the newest announcement does not count as idle,
-/// because rows may be on their way.
+/// A source sends `i64::MIN` before it is first idle, and each task passes new announcements on. So a consumer
+/// knows which inputs have the source's rows. One that lacks the newest announcement does not count as idle,
+/// because rows may be on their way, or may wait for that watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// The vertex that reads the table.
+    /// The source's vertex.
     pub source: VertexId,
-    /// The watermark at that vertex.
-    pub watermark_ms: i64,
+    /// Its subtask, or the table of a log. `None` if all subtasks poll one table, and share its watermark.
+    pub part: Option<u32>,
+    /// Grows with each announcement. For a polled table it is the watermark.
+    pub sequence: i64,
 }

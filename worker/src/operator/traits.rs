@@ -139,6 +139,8 @@ pub enum SplitChange {
     Advance(u32, i64),
     /// The split has been read completely.
     End(u32),
+    /// No watermark is emitted while the split's snapshot is running.
+    Snapshot { split: u32, is_running: bool },
 }
 
 /// One of the two inputs of a [`PairOperator`].

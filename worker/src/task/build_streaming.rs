@@ -45,6 +45,7 @@ use tokio::sync::{mpsc, watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
+    announcer::Announcer,
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
@@ -201,7 +202,14 @@ impl StreamingParts<'_> {
                 TaskInput::Edges(EdgeInput::new(opener.both_sides(kind, left, right)))
             }
         };
+        let subtask = self.descriptor.attempt.subtask;
+        let parts = match &fragment.input {
+            ChainInput::ChangeLog { tables, .. } => 0..tables.len() as u32,
+            ChainInput::Source { .. } => subtask.index..subtask.index + 1,
+            ChainInput::Edges { .. } | ChainInput::TwoInput { .. } => 0..0,
+        };
         Ok(StreamingTask {
+            announcers: parts.map(|part| Announcer::new(subtask.vertex, part)).collect(),
             first_rows: first_rows(self.descriptor, &context),
             input,
             chain,

@@ -23,4 +23,5 @@ pub mod lookups;
 pub mod streaming;
 pub mod build_streaming;
 pub mod stream;
+mod announcer;
 pub mod attempt;

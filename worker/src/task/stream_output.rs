@@ -141,10 +141,10 @@ impl StreamOutput {
         Ok(if is_wanted { Demand::Wanted } else { Demand::Over })
     }
 
-    /// Tells the consumer of one edge that its stream is idle.
-    pub async fn mark_idle(&mut self, id: EdgeId) -> Result<(), TaskError> {
+    /// Sends a signal to the consumer of one edge.
+    pub async fn signal_to(&mut self, id: EdgeId, signal: Signal) -> Result<(), TaskError> {
         for (edge, _) in self.edges.iter_mut().zip(&self.demands).filter(|(_, own)| own.0 == id) {
-            edge.signal(Signal::Idle).await?;
+            edge.signal(signal.clone()).await?;
         }
         Ok(())
     }
@@ -164,7 +164,7 @@ impl StreamOutput {
             match &signal {
                 Signal::Watermark(Watermark(reached_ms)) => writer.inner.event_time(Some(*reached_ms)),
                 Signal::Idle => writer.inner.event_time(None),
-                Signal::Barrier(_) | Signal::Announcement(_) => {}
+                Signal::Barrier(_) | Signal::Announcement(_) | Signal::Snapshot { .. } => {}
             }
         }
         for edge in self.edges.iter_mut().chain(&mut self.late) {

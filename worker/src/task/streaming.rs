@@ -23,6 +23,7 @@ use tokio::{
 };
 
 use super::{
+    announcer::Announcer,
     checkpointing::{Checkpointing, SyncPart},
     ended::TaskError,
     explained::explained,
@@ -64,6 +65,8 @@ pub struct StreamingTask {
     pub late: Option<EdgeId>,
     /// If the source is a database's log, the edge and the schema of each split's rows.
     pub table_edges: Vec<(EdgeId, SchemaRef)>,
+    /// One for each of `table_edges`, or else one if the task reads a source.
+    pub announcers: Vec<Announcer>,
     /// The settings for opening the sink, if the task has one.
     pub sink: Option<StreamSink>,
     /// Taken when the sink is opened.
@@ -225,8 +228,22 @@ impl StreamingTask {
         let edges = &self.table_edges;
         match arrival {
             InputElement::Split(SplitChange::Rows(next)) => *split = next,
-            InputElement::Split(SplitChange::Idle(idle)) => output.mark_idle(edges[idle as usize].0).await?,
-            InputElement::Rows(_, batch) => return output.write_to(edges[*split as usize].0, batch).await,
+            InputElement::Split(SplitChange::Idle(idle)) => {
+                let announcement = self.announcers[idle as usize].before_idle();
+                for signal in announcement.into_iter().chain([Signal::Idle]) {
+                    output.signal_to(edges[idle as usize].0, signal).await?;
+                }
+            }
+            InputElement::Split(SplitChange::Snapshot { split, is_running }) => {
+                output.signal_to(edges[split as usize].0, Signal::Snapshot { is_running }).await?;
+            }
+            InputElement::Rows(_, batch) => {
+                let edge = edges[*split as usize].0;
+                if let Some(announcement) = self.announcers[*split as usize].before_progress() {
+                    output.signal_to(edge, announcement).await?;
+                }
+                return output.write_to(edge, batch).await;
+            }
             _ => {}
         }
         Ok(Demand::Wanted)
@@ -435,10 +452,18 @@ impl StreamingTask {
                 }
                 Element::Watermark(watermark) => {
                     counters.event_time.note_output(watermark);
+                    if let Some(announcement) =
+                        self.announcers.first_mut().and_then(Announcer::before_progress)
+                    {
+                        output.signal(announcement).await?;
+                    }
                     output.signal(Signal::Watermark(watermark)).await?;
                 }
                 Element::Idle => {
                     counters.event_time.note_idle();
+                    if let Some(announcement) = self.announcers.first_mut().and_then(Announcer::before_idle) {
+                        output.signal(announcement).await?;
+                    }
                     output.signal(Signal::Idle).await?;
                 }
             }

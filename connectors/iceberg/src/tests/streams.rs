@@ -55,7 +55,7 @@ async fn run(
                     assert!(reader.may_be_idle(split, std::time::Duration::ZERO));
                     break;
                 }
-                SourceEvent::Begin { .. } | SourceEvent::End { .. } => {}
+                SourceEvent::Begin { .. } | SourceEvent::End { .. } | SourceEvent::Snapshot { .. } => {}
             }
         }
         positions.extend(reader.positions()?);

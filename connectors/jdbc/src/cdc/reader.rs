@@ -1,6 +1,7 @@
 //! Implements [`SourceReader`] for a log. A task of its own reads the log, so that `next` is cancel safe.
 
 use std::{
+    collections::{BTreeSet, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -24,6 +25,7 @@ use tracing::Instrument as _;
 use super::{
     capture::LogTask,
     output::{CaptureMessage, MessageSender},
+    snapshot::SnapshotProgress,
     state::ReaderState,
     tables::DeclaredTable,
 };
@@ -37,7 +39,7 @@ pub struct LogReader {
     /// The message whose rows have been returned only in part.
     rest: Option<CaptureMessage>,
     splits: Vec<TableSplit>,
-    announced: usize,
+    queued: VecDeque<SourceEvent>,
     /// The state after the last whole transaction that was returned.
     state: Option<ReaderState>,
     is_within_transaction: bool,
@@ -48,7 +50,9 @@ pub struct LogReader {
 }
 
 struct TableSplit {
-    name: String,
+    /// The id of the declared table.
+    id: String,
+    is_in_snapshot: bool,
     idle_timeout: Option<Duration>,
     last_rows: Instant,
 }
@@ -61,11 +65,16 @@ impl LogReader {
         let (sender, messages) = mpsc::channel(1);
         let (confirmed, confirmations) = watch::channel(0);
         let batch_rows = Arc::new(AtomicUsize::new(request.batch_rows.max(1)));
-        let splits = request.tables.iter().map(|table| TableSplit {
-            name: table.scan.table.path.table.clone(),
-            idle_timeout: table.idle_timeout,
-            last_rows: Instant::now(),
-        });
+        let splits =
+            Vec::from_iter(request.tables.iter().zip(&declared).map(|(table, declared)| TableSplit {
+                id: declared.id.clone(),
+                is_in_snapshot: false,
+                idle_timeout: table.idle_timeout,
+                last_rows: Instant::now(),
+            }));
+        let begins = (0..)
+            .zip(&request.tables)
+            .map(|(split, table)| SourceEvent::Begin { split, name: table.scan.table.path.table.clone() });
         Ok(Self {
             capture: Some(LogTask {
                 declared,
@@ -79,8 +88,8 @@ impl LogReader {
             task: JoinSet::new(),
             messages,
             rest: None,
-            splits: splits.collect(),
-            announced: 0,
+            splits,
+            queued: begins.collect(),
             state: ReaderState::decode(request.restored.unwrap_or_default())?,
             is_within_transaction: false,
             has_caught_up: false,
@@ -110,9 +119,22 @@ impl LogReader {
             if !self.takes_checkpoints {
                 self.confirmed.send_replace(state.log.offset);
             }
+            self.queue_snapshot_events(&state);
             self.state = Some(state);
         }
         message.rows
+    }
+
+    /// The events follow the rows that came with `state`. A snapshot begins with a state that has none.
+    fn queue_snapshot_events(&mut self, state: &ReaderState) {
+        let unread = state.tables.values().filter(|table| table.progress != SnapshotProgress::Done);
+        let unread = BTreeSet::from_iter(unread.map(|table| &table.declared));
+        for (split, table) in (0..).zip(&mut self.splits) {
+            let is_running = unread.contains(&table.id);
+            if std::mem::replace(&mut table.is_in_snapshot, is_running) != is_running {
+                self.queued.push_back(SourceEvent::Snapshot { split, is_running });
+            }
+        }
     }
 }
 
@@ -143,16 +165,14 @@ impl SourceReader for LogReader {
     }
 
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
-        if let Some(split) = self.splits.get(self.announced) {
-            let event = SourceEvent::Begin { split: self.announced as u32, name: split.name.clone() };
-            self.announced += 1;
-            return Ok(Some(event));
-        }
         if let Some(mut capture) = self.capture.take() {
             capture.settings.takes_checkpoints = self.takes_checkpoints;
             self.task.spawn(capture.run(self.state.clone()).in_current_span());
         }
         loop {
+            if let Some(event) = self.queued.pop_front() {
+                return Ok(Some(event));
+            }
             let message = match self.rest.take() {
                 Some(rest) => Some(rest),
                 None => self.messages.recv().await,

@@ -63,7 +63,7 @@ async fn each_subtask_reads_its_partitions_in_order_and_to_their_end() {
                             all.push(row);
                         }
                     }
-                    SourceEvent::Idle { .. } => {}
+                    SourceEvent::Idle { .. } | SourceEvent::Snapshot { .. } => {}
                     SourceEvent::End { .. } => ended += 1,
                 }
             }
@@ -237,7 +237,7 @@ async fn new_partitions_are_found_and_read_from_their_beginning() {
                 break;
             }
             SourceEvent::Idle { .. } => {}
-            SourceEvent::End { .. } => panic!("the table does not end"),
+            SourceEvent::End { .. } | SourceEvent::Snapshot { .. } => panic!("unexpected event"),
         }
     }
     assert_eq!(begun, [(0, "grows-0".to_owned()), (1, "grows-1".to_owned())]);

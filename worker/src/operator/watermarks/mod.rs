@@ -59,6 +59,8 @@ pub struct Watermarks {
     /// See [`SplitChange::Shared`].
     is_shared: bool,
     is_idle: bool,
+    /// See [`SplitChange::Snapshot`].
+    is_in_snapshot: bool,
 }
 
 /// The `scan.watermark.max-ahead` limit. Rows too far ahead of the wall clock do not advance the watermark,
@@ -92,6 +94,7 @@ impl Watermarks {
             last_emitted: None,
             is_shared: false,
             is_idle: false,
+            is_in_snapshot: false,
         }
     }
 
@@ -168,7 +171,8 @@ impl Watermarks {
 
     /// Returns the watermark that was reached but not emitted yet.
     fn pending(&self) -> Option<i64> {
-        self.reached.filter(|reached| self.last_emitted.is_none_or(|(_, emitted)| emitted < *reached))
+        let reached = self.reached.filter(|_| !self.is_in_snapshot);
+        reached.filter(|reached| self.last_emitted.is_none_or(|(_, emitted)| emitted < *reached))
     }
 
     /// Returns how long the pending watermark has yet to wait, if there is one.
@@ -225,7 +229,8 @@ impl Watermarks {
 
 impl Operator for Watermarks {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let rest = if self.splits_batches { self.emit_within(&batch, next)? } else { batch };
+        let rest =
+            if self.splits_batches && !self.is_in_snapshot { self.emit_within(&batch, next)? } else { batch };
         self.pass_on(rest, next)?;
         self.emit_if_due(next)
     }
@@ -233,6 +238,12 @@ impl Operator for Watermarks {
     /// Drops upstream watermarks, which do not describe this column, except for the end of input.
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
+    }
+
+    /// A watermark after the marker would end the idleness.
+    fn handle_idle(&mut self, next: &mut Next<'_>) -> Result<()> {
+        self.emit(next)?;
+        next.idle()
     }
 
     /// The watermark of the last rows before a pause must not wait for further rows.
@@ -282,6 +293,10 @@ impl Operator for Watermarks {
             SplitChange::End(split) => {
                 let input = self.input_of(split);
                 self.aligned.advance(input, Watermark::END)
+            }
+            SplitChange::Snapshot { is_running, .. } => {
+                self.is_in_snapshot = is_running;
+                None
             }
         };
         self.on_time_change(change, next)?;

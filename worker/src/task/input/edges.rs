@@ -20,7 +20,7 @@ use thalweg_graph::{CheckpointId, VertexId, checkpoint::Barrier};
 use super::InputElement;
 use crate::{
     exchange::event::{Announcement, Event, Signal},
-    operator::traits::Side,
+    operator::traits::{Side, SplitChange},
     task::ended::TaskError,
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };
@@ -53,8 +53,8 @@ pub struct EdgeInput {
     /// The number of producers that have finished.
     ended: usize,
     time: AlignedWatermark,
-    /// For each polled table, the last watermark that each input has announced, if it has the table's rows.
-    announced_ms: BTreeMap<VertexId, Vec<Option<i64>>>,
+    /// For each part of a source, the last announcement of each input, if it has that part's rows.
+    announced: BTreeMap<(VertexId, Option<u32>), Vec<Option<i64>>>,
     alignment: Option<Alignment>,
     /// The newest fully aligned checkpoint. Older barriers are ignored.
     last_aligned: Option<CheckpointId>,
@@ -82,7 +82,7 @@ impl EdgeInput {
             blocked: Vec::new(),
             ended: 0,
             time,
-            announced_ms: BTreeMap::new(),
+            announced: BTreeMap::new(),
             alignment: None,
             last_aligned: None,
             next: None,
@@ -125,20 +125,23 @@ impl EdgeInput {
             Event::Signal(Signal::Idle) if self.lacks_announcement(input) => None,
             Event::Signal(Signal::Idle) => self.idle(input),
             Event::Signal(Signal::Announcement(announcement)) => self.announce(input, announcement),
+            Event::Signal(Signal::Snapshot { is_running }) => {
+                Some(InputElement::Split(SplitChange::Snapshot { split: 0, is_running }))
+            }
             Event::Signal(Signal::Barrier(_)) => None,
         }
     }
 
-    /// Returns an announcement if it is new, and then waits for all inputs that have rows of its table.
+    /// Returns an announcement if it is new, and then waits for all inputs that have rows of its source.
     fn announce(&mut self, input: usize, announcement: Announcement) -> Option<InputElement> {
-        let announced = self.announced_ms.entry(announcement.source).or_default();
+        let announced = self.announced.entry((announcement.source, announcement.part)).or_default();
         announced.resize(self.sides.len(), None);
-        let is_new = announced.iter().all(|ms| *ms < Some(announcement.watermark_ms));
-        announced[input] = Some(announcement.watermark_ms);
+        let is_new = announced.iter().all(|earlier| *earlier < Some(announcement.sequence));
+        announced[input] = Some(announcement.sequence);
         if !is_new {
             return None;
         }
-        for (input, _) in announced.iter().enumerate().filter(|(_, ms)| ms.is_some()) {
+        for (input, _) in announced.iter().enumerate().filter(|(_, last)| last.is_some()) {
             self.time.end_idleness(input);
         }
         Some(InputElement::Announcement(announcement))
@@ -146,9 +149,10 @@ impl EdgeInput {
 
     /// Such an input will send the announcement, and another idle marker if it is idle after that.
     fn lacks_announcement(&self, input: usize) -> bool {
-        let mut tables = self.announced_ms.values();
-        tables
-            .any(|announced| announced[input].is_some() && announced.iter().any(|ms| *ms > announced[input]))
+        let mut sources = self.announced.values();
+        sources.any(|announced| {
+            announced[input].is_some() && announced.iter().any(|other| *other > announced[input])
+        })
     }
 
     fn idle(&mut self, input: usize) -> Option<InputElement> {
@@ -276,8 +280,8 @@ mod tests {
         Ok(Event::Signal(Signal::Idle))
     }
 
-    fn announcement(watermark_ms: i64) -> Result<Event> {
-        Ok(Event::Signal(Signal::Announcement(Announcement { source: VertexId(0), watermark_ms })))
+    fn announcement(sequence: i64) -> Result<Event> {
+        Ok(Event::Signal(Signal::Announcement(Announcement { source: VertexId(0), part: None, sequence })))
     }
 
     fn send(sender: &Sender, events: impl IntoIterator<Item = Result<Event>>) {
@@ -291,7 +295,7 @@ mod tests {
                 InputElement::Rows(_, batch) => Ok(Event::Rows(batch)),
                 InputElement::Time(TimeChange::Advanced(Watermark(ms))) => watermark(ms),
                 InputElement::Time(TimeChange::Idle) => idle(),
-                InputElement::Announcement(new) => announcement(new.watermark_ms),
+                InputElement::Announcement(new) => announcement(new.sequence),
                 other => panic!("{other:?}"),
             };
             send(sender, [event]);

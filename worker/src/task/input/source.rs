@@ -329,6 +329,9 @@ impl SourceInput {
                 self.counters.event_time.end_split(split);
                 self.queued.push_back(InputElement::Split(SplitChange::End(split)));
             }
+            SourceEvent::Snapshot { split, is_running } => {
+                self.queued.push_back(InputElement::Split(SplitChange::Snapshot { split, is_running }));
+            }
         }
     }
 

@@ -86,7 +86,8 @@ impl TableWatermark {
     pub fn announcement(&self) -> Announcement {
         Announcement {
             source: self.attempt.subtask.vertex,
-            watermark_ms: self.emitted_ms.unwrap_or(i64::MIN),
+            part: None,
+            sequence: self.emitted_ms.unwrap_or(i64::MIN),
         }
     }
 
