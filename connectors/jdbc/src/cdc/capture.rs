@@ -25,7 +25,7 @@ use thalweg_connector_core::{
 use thalweg_graph::change_log::ChangeLogMetrics;
 use tokio::{
     sync::watch,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 
 use super::{
@@ -52,6 +52,8 @@ use crate::{
 
 /// The longest time for which whole transactions wait while the log has more.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause of a reader that has caught up. Short transactions then share a batch, whose cost is mostly fixed.
+const PAUSE: Duration = Duration::from_millis(5);
 /// A barrier waits for a whole chunk, so a chunk has no more rows than this many batches of the job.
 const BATCHES_IN_CHUNK: usize = 4;
 /// The changes that a chunk may collect, which bounds its memory.
@@ -302,6 +304,8 @@ impl<'a> OpenLogTask<'a> {
         let mut flushed = Instant::now();
         let mut is_between = true;
         let mut may_wait = false;
+        // Whether a batch has filled since the reader last caught up.
+        let mut has_backlog = false;
         while !(is_between && is_done(self)) {
             let event = self.log.read(take(&mut may_wait), &mut self.changes).await;
             let event = event.map_err(|error| failed(self.job, error))?;
@@ -312,6 +316,7 @@ impl<'a> OpenLogTask<'a> {
                 is_between = event == LogEvent::BetweenTransactions;
             }
             let is_full = self.is_full();
+            has_backlog |= is_full;
             if is_between
                 && (is_full
                     || may_wait
@@ -324,8 +329,11 @@ impl<'a> OpenLogTask<'a> {
                 if may_wait {
                     self.job.metrics.send_modify(|metrics| metrics.read_through_ms = None);
                 }
-                if let Some(interval) = self.job.fetch_interval.filter(|_| may_wait && is_live) {
-                    sleep_until(interval.next_fetch()).await;
+                if may_wait && is_live && !take(&mut has_backlog) {
+                    match self.job.fetch_interval {
+                        Some(interval) => sleep_until(interval.next_fetch()).await,
+                        None => sleep(PAUSE).await,
+                    }
                 }
                 flushed = Instant::now();
             } else if is_full {
