@@ -60,6 +60,8 @@ pub struct Column {
     pub is_always_identity: bool,
     /// True for MySQL's `AUTO_INCREMENT`.
     pub is_auto_increment: bool,
+    /// True for a column that MySQL computes from others.
+    pub is_generated: bool,
     /// The type of the column if none is declared, from `SqlType::to_arrow`. `None` if no type can read it.
     pub inferred: Option<DataType>,
 }

@@ -13,7 +13,7 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    driver::change_log::{CONVERTED, CapturedTable, ROW_COUNT, RowChange, TRUNCATED},
+    driver::change_log::{CapturedTable, ROW_COUNT, RowChange, TRUNCATED, converted},
     schema::Mapped,
 };
 
@@ -111,10 +111,10 @@ impl ServerChecksums {
 
     /// Says why the emitted rows differ, if they do. The log must have been read past all transactions that the
     /// query has seen.
-    pub fn difference(&self, emitted: &ColumnChecksums) -> Option<&'static str> {
+    pub fn difference(&self, emitted: &ColumnChecksums) -> Option<String> {
         let mut sums = self.checksums.sums.iter();
         let (name, _) = sums.find(|(name, sum)| emitted.sums.get(*name).is_some_and(|own| own != *sum))?;
-        Some(if name == ROW_COUNT { TRUNCATED } else { CONVERTED })
+        Some(if name == ROW_COUNT { TRUNCATED.to_owned() } else { converted(name) })
     }
 }
 

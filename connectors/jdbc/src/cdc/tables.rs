@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     driver::{Connection, Select, change_log::CapturedTable},
     relation::Relation,
-    schema::{self, TableName},
+    schema::{self, Mapped, TableName},
 };
 
 pub const ACTION: &str = "read the changes of";
@@ -136,7 +136,9 @@ impl DeclaredTable {
                     &mut own.progress,
                 );
             }
-            let select = Select::of(&relation.table, relation.readable(&physical)?, self.options.chunk_rows);
+            let is_past_snapshot = known.is_some() && own.progress == SnapshotProgress::Done;
+            let columns = mapped(&relation, &physical, self.options.is_postgres && is_past_snapshot)?;
+            let select = Select::of(&relation.table, columns, self.options.chunk_rows);
             let table = CapturedTable {
                 id,
                 name,
@@ -163,10 +165,14 @@ impl DeclaredTable {
 
     fn check(&self, relation: &Relation) -> Result<()> {
         let table = &relation.table;
-        if table.is_view || table.has_children || !table.is_transactional {
+        let reasons = [
+            (table.is_view, "is a view"),
+            (table.has_children, "has inheriting tables"),
+            (!table.is_transactional, "lacks transactions, as MyISAM does"),
+        ];
+        if let Some((_, reason)) = reasons.iter().find(|(applies, _)| *applies) {
             return Err(Error::Invalid(format!(
-                "{} is a view, has inheriting tables or lacks transactions, so the log does not have its changes in \
-                 order: name a plain or partitioned table",
+                "{} {reason}, so the log does not have its changes in order: leave it out of `table-name`",
                 relation.described()
             )));
         }
@@ -194,6 +200,21 @@ impl DeclaredTable {
         }
         Ok(())
     }
+}
+
+/// PostgreSQL's log has text, so with `reads_only_log` an integer that was widened is read for as long as it fits.
+fn mapped(relation: &Relation, schema: &Schema, reads_only_log: bool) -> Result<Vec<Mapped>> {
+    let mut columns = Vec::new();
+    for field in schema.fields() {
+        let column = relation.mapped(field)?;
+        let is_integer = column.column.inferred.as_ref().is_some_and(DataType::is_integer);
+        if reads_only_log && is_integer && field.data_type().is_integer() {
+            columns.push(column);
+        } else {
+            columns.extend(relation.readable(&Schema::new([Arc::clone(field)]))?);
+        }
+    }
+    Ok(columns)
 }
 
 fn may_round(declared: &SqlType, stored: &schema::Column) -> bool {

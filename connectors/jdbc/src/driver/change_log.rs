@@ -23,8 +23,14 @@ pub const TRUNCATED: &str = "has lost rows by `TRUNCATE` or with a partition, an
                              job's sinks and start it without state, and ask the table's owner to use `DELETE`";
 pub const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema change: unless its rows are \
                             the same, start the job without state";
-pub const CONVERTED: &str = "may have values that `ALTER TABLE` has converted, and the log does not have them: start the \
-                             job without state";
+
+/// Returns what an error says after the name of a table whose column may have other values.
+pub fn converted(column: &str) -> String {
+    format!(
+        "may have values in `{column}` that `ALTER TABLE` has converted, and the log does not have them: unless they \
+         are the same, start the job without state"
+    )
+}
 
 /// Stands for the number of rows among the names of columns, none of which is empty.
 pub const ROW_COUNT: &str = "";

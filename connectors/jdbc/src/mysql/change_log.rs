@@ -24,6 +24,7 @@ use super::{
     describe,
     error::{closed, permanent},
     gtids::{Gtid, GtidSet},
+    literal::string,
     logged_statement::LoggedStatement,
     logged_table::{BinlogTable, columns_of},
     read,
@@ -32,10 +33,11 @@ use super::{
 use crate::driver::{
     DriverError, DriverResult, ErrorKind, Select,
     change_log::{
-        CONVERTED, ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, LogStart, OpenLog, RowChange,
-        RowKind, TableDefinition, WithheldChanges,
+        ChangeBuffer, ChangeLog, KeyText, LogEvent, LogPosition, LogStart, OpenLog, RowChange, RowKind,
+        TableDefinition, WithheldChanges, converted,
     },
 };
+use crate::schema::TableName;
 
 /// The flag of MariaDB's GTID event for a statement that no commit follows.
 const STANDALONE: u8 = 1;
@@ -222,7 +224,7 @@ impl MySqlLog {
         }
         if sql.starts_with("ROLLBACK") {
             self.lose_transaction(
-                "has logged rows that may have been rolled back with a MyISAM table",
+                "has logged rows that may have been rolled back, in a transaction with a temporary or MyISAM table",
                 changes,
             );
         }
@@ -230,7 +232,11 @@ impl MySqlLog {
             let mut statement = LoggedStatement::new(sql, database, self.server.ignores_case());
             statement.is_strict = is_strict(session);
             changes.created.extend(statement.created());
-            for number in 0..self.tables.len() {
+            let is_of_server = match statement.emptied() {
+                Some(table) => is_in_memory(&mut self.client, &table).await?,
+                None => false,
+            };
+            for number in (0..self.tables.len()).filter(|_| !is_of_server) {
                 if self.has_rows_ahead.is_some() {
                     self.count_statement(&statement, number)?;
                 } else if !self.added.contains(&number) && !self.skip_statement(&statement, number) {
@@ -252,7 +258,7 @@ impl MySqlLog {
         changes: &mut ChangeBuffer,
     ) -> DriverResult<()> {
         let table = &mut self.tables[number];
-        let read = Vec::from_iter(table.select.columns.iter().map(|mapped| mapped.column.name.as_str()));
+        let read = Vec::from_iter(table.select.columns.iter().map(|mapped| &mapped.column));
         let earlier = table.definition.columns.clone();
         let mut stated = Vec::new();
         if let Err(what) = statement.apply(&table.name, &mut table.definition.columns, &read, &mut stated) {
@@ -276,9 +282,7 @@ impl MySqlLog {
                 Err(error) => return Err(error),
             }
             table.set_stated_types(stated);
-            changes
-                .losses
-                .extend(table.has_converted_values(&earlier).then(|| (number, CONVERTED.to_owned())));
+            changes.losses.extend(table.converted_column(&earlier).map(|name| (number, converted(name))));
         }
         if has_other_columns {
             table.layout = None;
@@ -370,6 +374,16 @@ impl MySqlLog {
             self.last_change.offset = self.read_bytes;
         }
     }
+}
+
+/// Returns `false` also if the user may not see the table.
+async fn is_in_memory(client: &mut Client, table: &TableName) -> DriverResult<bool> {
+    let sql = format!(
+        "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} AND ENGINE = 'MEMORY'",
+        string(table.schema.as_deref().unwrap_or_default()),
+        string(&table.name)
+    );
+    Ok(!client.query(&sql).await?.is_empty())
 }
 
 fn is_strict(session: &StatusVars<'_>) -> bool {

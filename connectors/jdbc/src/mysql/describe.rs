@@ -126,6 +126,7 @@ fn column(row: &[Option<String>], url: &Url) -> Column {
     column.is_nullable = cell(row, 3) == "YES"
         || stored.has_zero_date() && matches!(url.zero_dates, ZeroDates::Null | ZeroDates::NullByDefault);
     column.is_auto_increment = cell(row, 6).contains("auto_increment");
+    column.is_generated = ["STORED", "VIRTUAL", "PERSISTENT"].iter().any(|word| cell(row, 6).contains(word));
     let is_boolean = url.is_tinyint_boolean && column.type_name == "tinyint(1)";
     column.inferred = Some(if is_boolean { SqlType::Boolean } else { stored.inferred() }.to_arrow());
     column

@@ -8,8 +8,8 @@ use datafusion::sql::sqlparser::{
 
 use super::stated_type;
 use crate::{
-    driver::change_log::{CONVERTED, ColumnDefinition, REPLACED, TRUNCATED},
-    schema::TableName,
+    driver::change_log::{ColumnDefinition, REPLACED, TRUNCATED, converted},
+    schema::{Column, TableName},
 };
 
 /// The words after `ADD`, `DROP` or `RENAME` that name no column.
@@ -31,12 +31,10 @@ const NO_COLUMN: [&str; 12] = [
 const NOT_ROWS: &str = "may have been changed by a session with `binlog_format` STATEMENT or MIXED, also through a \
                         trigger or a view, and the log lacks such rows: ask the administrator for ROW in all \
                         sessions, and start the job without state";
+const IGNORED: &str = "may have rows that `ALTER TABLE` has converted or deleted because of `IGNORE`, and the log does \
+                       not have them: start the job without state";
 pub const VERSIONED: &str = "is system-versioned, so the log mixes its history with its rows: leave it out, or ask its \
                              owner for `DROP SYSTEM VERSIONING`";
-
-/// The databases and tables that the server, Amazon RDS and Percona's tools write by statements.
-const MAINTENANCE_DATABASES: [&str; 2] = ["mysql", "percona"];
-const MAINTENANCE_TABLES: [&str; 2] = ["checksums", "heartbeat"];
 
 /// The name of each column that a statement has defined, and its type as the server would show it.
 pub type StatedTypes = Vec<(String, String)>;
@@ -99,7 +97,7 @@ impl LoggedStatement {
         &self,
         table: &TableName,
         columns: &mut Vec<ColumnDefinition>,
-        read: &[&str],
+        read: &[&Column],
         stated: &mut StatedTypes,
     ) -> Result<(), String> {
         let Some((verb, rest)) = self.tokens.split_first() else { return Ok(()) };
@@ -122,19 +120,26 @@ impl LoggedStatement {
             "CREATE" if starts(rest, &["OR", "REPLACE", "TABLE"]) && names(before_values(&rest[3..])) => {
                 REPLACED
             }
-            // `SELECT` stands for the call of a function that writes.
-            "INSERT" | "REPLACE" | "UPDATE" | "DELETE" | "LOAD" | "SELECT" | "WITH"
+            "INSERT" | "REPLACE" | "UPDATE" | "DELETE"
                 if names(before_values(rest)) || !self.is_maintenance(rest) =>
             {
                 NOT_ROWS
             }
+            // `SELECT` stands for the call of a function that writes.
+            "LOAD" | "SELECT" | "WITH" => NOT_ROWS,
             "ALTER" if is_table(rest) => {
                 let Some((altered, clauses)) = self.table(optional(&rest[1..])) else { return Ok(()) };
                 if self.is_same_table(&altered, table) {
-                    let converts = |clause| may_convert(clause, columns, read, self.is_strict);
-                    // `IGNORE` deletes the rows that do not fit.
-                    if ignores_errors || split(clauses).any(converts) {
-                        return Err(CONVERTED.to_owned());
+                    if ignores_errors {
+                        return Err(IGNORED.to_owned());
+                    }
+                    let changed = split(clauses).flat_map(|it| converted_by(it, columns, self.is_strict));
+                    let changed = Vec::from_iter(changed);
+                    let is_converted = |column: &&&Column| {
+                        changed.iter().any(|it| column.is_generated || is_same_column(&it.name, &column.name))
+                    };
+                    if let Some(column) = read.iter().find(is_converted) {
+                        return Err(converted(&column.name));
                     }
                     return split(clauses).try_for_each(|clause| alter(clause, columns, read, stated));
                 }
@@ -150,18 +155,25 @@ impl LoggedStatement {
         Err(lost.to_owned())
     }
 
-    /// Returns whether the tokens after the verb look like a write of the server or of a known tool.
+    /// Returns whether the tokens after the verb name one table without triggers. Amazon RDS writes statements to
+    /// the database `mysql`, which cannot have any, and `pt-table-checksum` to a table that it has created.
     fn is_maintenance(&self, tokens: &[Token]) -> bool {
-        let quoted = |token: &Token| matches!(token, Token::Word(word) if word.quote_style.is_some());
-        // In this form a server empties a `MEMORY` table after its restart.
-        if matches!(tokens, [from, database, Token::Period, table] if is(from, "FROM") && quoted(database) && quoted(table))
-        {
-            return true;
+        let Some((table, [])) = self.table(skip(before_values(tokens), &["INTO", "FROM"])) else {
+            return false;
+        };
+        matches!(
+            (table.schema.as_deref(), table.name.as_str()),
+            (Some("mysql"), _) | (Some("percona"), "checksums")
+        )
+    }
+
+    /// Returns the table of a `DELETE` in the form with which older servers empty a `MEMORY` table after a restart.
+    pub fn emptied(&self) -> Option<TableName> {
+        let is_delete = starts(&self.tokens, &["DELETE", "FROM"]);
+        match self.table(self.tokens.get(2..).filter(|_| is_delete)?)? {
+            (table, []) => Some(table),
+            _ => None,
         }
-        self.table(skip(tokens, &["LOW_PRIORITY", "INTO", "FROM"])).is_some_and(|(table, _)| {
-            MAINTENANCE_TABLES.contains(&table.name.as_str())
-                || MAINTENANCE_DATABASES.contains(&table.schema.as_deref().unwrap_or_default())
-        })
     }
 
     fn names(&self, mut tokens: &[Token], table: &TableName) -> bool {
@@ -195,26 +207,29 @@ impl LoggedStatement {
     }
 }
 
-/// Returns whether a clause of `ALTER TABLE` may give other values to a column that is `read`, whatever its type.
-fn may_convert(clause: &[Token], columns: &[ColumnDefinition], read: &[&str], is_strict: bool) -> bool {
-    let read_column = |token: &Token| {
-        let name = name(token).filter(|name| read.iter().any(|other| is_same_column(name, other)))?;
-        Some(&columns[position(columns, name)?])
-    };
-    let Some((verb, rest)) = clause.split_first() else { return false };
+/// Returns the columns to which a clause of `ALTER TABLE` may give other values, even if their types hold the old ones.
+fn converted_by<'a>(
+    clause: &[Token],
+    columns: &'a [ColumnDefinition],
+    is_strict: bool,
+) -> Vec<&'a ColumnDefinition> {
+    let column = |token: &Token| Some(&columns[position(columns, name(token)?)?]);
+    let Some((verb, rest)) = clause.split_first() else { return Vec::new() };
     if is(verb, "ADD") && has(rest, &["PRIMARY", "KEY"]) {
-        return !is_strict && rest.iter().filter_map(read_column).any(|column| column.is_nullable);
+        return rest.iter().filter_map(column).filter(|column| column.is_nullable && !is_strict).collect();
     }
     let definition = optional(skip(rest, &["COLUMN"]));
-    let old = definition.first().and_then(read_column).filter(|_| is(verb, "MODIFY") || is(verb, "CHANGE"));
-    old.is_some_and(|old| {
+    let old = definition.first().and_then(column).filter(|_| is(verb, "MODIFY") || is(verb, "CHANGE"));
+    Vec::from_iter(old.filter(|old| {
         let new =
             defined(&old.name, definition.get(if is(verb, "CHANGE") { 2 } else { 1 }..).unwrap_or_default());
         let is_generated = definition.windows(2).any(|pair| is(&pair[0], "AS") && pair[1] == Token::LParen);
+        let loses_sign = ["UNSIGNED", "ZEROFILL"].iter().any(|word| has(definition, &[word]))
+            && !old.type_name.contains("unsigned");
         is_generated
             || (new.is_auto_increment && !old.is_auto_increment)
-            || (old.is_nullable && !new.is_nullable && !is_strict)
-    })
+            || (!is_strict && (loses_sign || (old.is_nullable && !new.is_nullable)))
+    }))
 }
 
 /// Returns a column without its type, which is described later.
@@ -233,7 +248,7 @@ fn defined(name: &str, definition: &[Token]) -> ColumnDefinition {
 fn alter(
     clause: &[Token],
     columns: &mut Vec<ColumnDefinition>,
-    read: &[&str],
+    read: &[&Column],
     stated: &mut StatedTypes,
 ) -> Result<(), String> {
     let Some((verb, rest)) = clause.split_first() else { return Ok(()) };
@@ -273,7 +288,7 @@ fn alter(
         _ => return Ok(()),
     };
     let is_kept = new.is_some_and(|new| is_same_column(new, old));
-    if is_known && !is_kept && read.iter().any(|name| is_same_column(name, old)) {
+    if is_known && !is_kept && read.iter().any(|column| is_same_column(&column.name, old)) {
         return Err(format!(
             "has lost its column `{old}`, which was dropped or renamed: declare the table without it, and restore \
              the job"
@@ -378,7 +393,9 @@ mod tests {
         let shown = |column: &ColumnDefinition| {
             column.name.clone() + if column.type_name.is_empty() { "?" } else { "" }
         };
-        match LoggedStatement::new(sql, "shop", false).apply(&table, &mut columns, &["a"], &mut Vec::new()) {
+        let read = Column { name: "a".to_owned(), ..Column::default() };
+        match LoggedStatement::new(sql, "shop", false).apply(&table, &mut columns, &[&read], &mut Vec::new())
+        {
             Ok(()) => Vec::from_iter(columns.iter().map(shown)).join(" "),
             Err(lost) => lost,
         }
@@ -403,9 +420,8 @@ mod tests {
             ),
             ("SET STATEMENT x = 1 FOR ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "a b c?"),
             ("ALTER TABLE other.t DROP a", "a b c"),
-            ("REPLACE INTO checksums SELECT COUNT(*) FROM t", "a b c"),
+            ("REPLACE INTO `percona`.`checksums` (db, tbl) SELECT COUNT(*) FROM t", "a b c"),
             ("INSERT INTO mysql.rds_heartbeat2 (id) VALUES (1)", "a b c"),
-            ("DELETE FROM `shop`.`in_memory`", "a b c"),
             ("DROP TEMPORARY TABLE t", "a b c"),
         ] {
             assert_eq!(after(sql), expected, "{sql}");
@@ -444,6 +460,10 @@ mod tests {
             ("DROP DATABASE shop", REPLACED),
             ("UPDATE u JOIN t USING (a) SET b = 1", NOT_ROWS),
             ("INSERT INTO other.with_trigger VALUES (1)", NOT_ROWS),
+            ("INSERT INTO heartbeat VALUES (1)", NOT_ROWS),
+            ("REPLACE INTO checksums VALUES (1)", NOT_ROWS),
+            ("DELETE FROM `shop`.`with_trigger`", NOT_ROWS),
+            ("UPDATE mysql.db, shop.with_trigger SET b = 1", NOT_ROWS),
             ("SELECT `shop`.`f`(1)", NOT_ROWS),
             ("ALTER TABLE t CHANGE a z INT", "has lost its column `a`"),
         ] {

@@ -159,20 +159,24 @@ impl BinlogTable {
         }
     }
 
-    /// Returns whether a column that is read may have other values than it had with its type in `earlier`.
-    pub fn has_converted_values(&self, earlier: &[ColumnDefinition]) -> bool {
-        self.select.columns.iter().any(|mapped| {
+    /// Returns a column that is read, and may have other values than it had with the types in `earlier`.
+    pub fn converted_column(&self, earlier: &[ColumnDefinition]) -> Option<&str> {
+        let is_converted = |name: &str, as_text: bool| {
             let type_in = |columns: &[ColumnDefinition]| {
-                let ColumnDefinition { type_name, collation, .. } =
-                    columns[position(columns, &mapped.column.name)?].clone();
+                let ColumnDefinition { type_name, collation, .. } = columns[position(columns, name)?].clone();
                 (!type_name.is_empty()).then(|| Column { type_name, collation, ..Column::default() })
             };
             type_in(earlier).zip(type_in(&self.definition.columns)).is_some_and(|(old, new)| {
                 !keeps_values(&old, &new)
                     || !keeps_characters(&old, &new)
-                    || (mapped.field.data_type().is_string() && !keeps_text(&old, &new))
+                    || (as_text && !keeps_text(&old, &new))
             })
-        })
+        };
+        let found = self.select.columns.iter().find(|Mapped { column, field, .. }| {
+            is_converted(&column.name, field.data_type().is_string())
+                || (column.is_generated && earlier.iter().any(|other| is_converted(&other.name, true)))
+        });
+        found.map(|mapped| mapped.column.name.as_str())
     }
 
     /// Takes the event that precedes rows of the table. Returns whether `definition` has changed.

@@ -3,6 +3,7 @@
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use thalweg_plan::sql_type::SqlType;
 
+use super::logged_values::members;
 use crate::schema::{Column, Mapped};
 
 pub const DAY_US: i64 = 86_400_000_000;
@@ -196,12 +197,14 @@ pub fn keeps_values(old: &Column, new: &Column) -> bool {
         (Type::Text, Type::Text) | (Type::Binary, Type::Binary) => {
             capacity(new) >= capacity(old) && !is(new, "binary") && (is(old, "char") || !is(new, "char"))
         }
+        // The text of a `set` has its members in the order of the type.
+        (Type::Enum, Type::Enum) if is(old, "set") => {
+            let mut kept = members(&new.type_name).into_iter();
+            is(new, "set") && members(&old.type_name).iter().all(|member| kept.any(|it| it == *member))
+        }
         (Type::Enum, Type::Enum) => {
-            let members =
-                |column: &Column| column.type_name.split_once('(').map(|(_, list)| list.replace(')', ","));
-            members(old)
-                .zip(members(new))
-                .is_some_and(|(old, new)| old.split_inclusive("',").all(|it| new.contains(it)))
+            let kept = members(&new.type_name);
+            members(&old.type_name).iter().all(|member| kept.contains(member))
         }
         (Type::Enum, Type::Text) => capacity(new) as usize >= old.type_name.len().min(255),
         (Type::Integer(old), Type::Integer(new)) => new >= old,

@@ -245,7 +245,7 @@ impl PostgresLog {
         let current = definition(&self.session, &table.select.table.sql, &self.publication).await?;
         let loss = loss(&self.session, &table.select, known, &current).await?;
         if let Some(what) = loss.filter(|_| !self.replaced.contains(&number)) {
-            changes.losses.push((number, what.to_owned()));
+            changes.losses.push((number, what));
             self.replaced
                 .extend((current.oid != known.oid || current.publication.is_none()).then_some(number));
         }

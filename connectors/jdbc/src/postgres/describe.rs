@@ -130,6 +130,7 @@ fn column(row: &[Option<String>]) -> Column {
         is_nullable: is_required != "t",
         is_always_identity: is_identity == "t",
         is_auto_increment: false,
+        is_generated: false,
         inferred: Some(inferred(&stored, modifier.parse().unwrap_or(-1)).to_arrow()),
     }
 }

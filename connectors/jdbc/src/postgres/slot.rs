@@ -1,8 +1,8 @@
 //! Checks that a server and its tables allow logical replication, and sets up the publication and the slot.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{client::Session, condition::string, dialect::Postgres, replication::ReplicationConnection};
 use crate::{
@@ -18,6 +18,9 @@ const PARTITION_ROOT_VERSION: u32 = 130_000;
 
 /// How long the connection of a job that has ended may take to leave its slot.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often the user is told that a new slot still waits.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The table and its partitions that hold rows, each with its replica identity.
 const IDENTITIES: &str = "
@@ -262,11 +265,18 @@ pub async fn prepare(
     // Nothing can resume a job without checkpoints, so its slot ends with its connection.
     let lifetime = if settings.takes_checkpoints { "" } else { " TEMPORARY" };
     let create = format!("CREATE_REPLICATION_SLOT {quoted}{lifetime} LOGICAL pgoutput NOEXPORT_SNAPSHOT");
-    replication.command(&create).await.map_err(|error| {
-        match error.message.contains("max_replication_slots") {
-            true => refusal(format!("{error}; ask the administrator for a free one")),
-            false => error,
+    let mut creating = pin!(replication.command(&create));
+    let outcome = loop {
+        match timeout(WARNING_INTERVAL, &mut creating).await {
+            Ok(outcome) => break outcome,
+            Err(_) => tracing::warn!(
+                "the new replication slot `{name}` waits for PostgreSQL's open transactions: see `pg_stat_activity`"
+            ),
         }
+    };
+    outcome.map_err(|error| match error.message.contains("max_replication_slots") {
+        true => refusal(format!("{error}; ask the administrator for a free one")),
+        false => error,
     })?;
     let created = session.text(&find_slot("confirmed_flush_lsn", &name)).await?;
     Ok((name, lsn(&created.unwrap_or_default())))

@@ -9,7 +9,7 @@ use super::{client::Session, condition::string, slot::PUBLISHES_ALL, types::infe
 use crate::driver::{
     DriverResult, Select,
     change_log::{
-        CONVERTED, ColumnDefinition, PgAttribute, PgPublication, ROW_COUNT, TRUNCATED, TableDefinition,
+        ColumnDefinition, PgAttribute, PgPublication, ROW_COUNT, TRUNCATED, TableDefinition, converted,
     },
 };
 
@@ -17,10 +17,8 @@ const REPLACED: &str = "was dropped, renamed or replaced, as in an online schema
                         cannot be read: start the job without state";
 const UNPUBLISHED: &str = "may have changes that were not published, because `ALTER PUBLICATION` has dropped or \
                            filtered it, or set options: start the job without state";
-const ATTACHED: &str = "has got rows with an attached partition, and the log does not have them: start the job without \
+const ATTACHED: &str = "has a partition that was attached with rows, which the log lacks: start the job without \
                         state, and ask the table's owner to fill a partition after attaching it";
-const ADDED_AGAIN: &str = "has a column that was dropped and added again: start the job without state";
-
 const RENAMED_LABEL: &str = "has an enum with a renamed value, and the log does not have the rows that this changes: \
                              start the job without state";
 
@@ -104,9 +102,9 @@ pub async fn loss(
     select: &Select,
     known: &TableDefinition,
     current: &TableDefinition,
-) -> DriverResult<Option<&'static str>> {
+) -> DriverResult<Option<String>> {
     if known.oid != current.oid {
-        return Ok(Some(REPLACED));
+        return Ok(Some(REPLACED.to_owned()));
     }
     let is_published = current.publication.as_ref().is_some_and(|new| {
         let is_same =
@@ -114,14 +112,14 @@ pub async fn loss(
         known.publication.as_ref().is_none_or(is_same)
     });
     if !is_published {
-        return Ok(Some(UNPUBLISHED));
+        return Ok(Some(UNPUBLISHED.to_owned()));
     }
     if known.partitions.iter().any(|id| !current.partitions.contains(id)) {
-        return Ok(Some(TRUNCATED));
+        return Ok(Some(TRUNCATED.to_owned()));
     }
     for partition in current.partitions.iter().filter(|id| !known.partitions.contains(id)) {
         if had_rows(session, &select.table.sql, *partition).await? {
-            return Ok(Some(ATTACHED));
+            return Ok(Some(ATTACHED.to_owned()));
         }
     }
     Ok(changed_values(select, known, current))
@@ -147,11 +145,7 @@ async fn had_rows(session: &Session, table: &str, partition: u32) -> DriverResul
     Ok(session.text(&sql).await?.is_some())
 }
 
-fn changed_values(
-    select: &Select,
-    known: &TableDefinition,
-    current: &TableDefinition,
-) -> Option<&'static str> {
+fn changed_values(select: &Select, known: &TableDefinition, current: &TableDefinition) -> Option<String> {
     let is_rewritten = is_rewritten(known, current);
     let has_other_cause = current
         .attributes
@@ -161,11 +155,16 @@ fn changed_values(
         |of: &PgAttribute| inferred(&Type::from_oid(of.type_id).unwrap_or(Type::TEXT), of.modifier);
     read_columns(select, known, current).find_map(|(old, new)| {
         let is_converted = match (sql_type(old), sql_type(new)) {
-            _ if old.number != new.number => return Some(ADDED_AGAIN),
+            _ if old.number != new.number => {
+                let name = &new.name;
+                return Some(format!(
+                    "has another column under the name `{name}`: start the job without state"
+                ));
+            }
             _ if has_same_type(old, new)
                 && labels(known, old).any(|it| labels(current, new).all(|now| now != it)) =>
             {
-                return Some(RENAMED_LABEL);
+                return Some(RENAMED_LABEL.to_owned());
             }
             // Only `USING` makes the server rewrite a column for its own type.
             _ if has_same_type(old, new) => {
@@ -178,7 +177,7 @@ fn changed_values(
             // The log has the text of a `real`, which stands for another `double precision`.
             (from, to) => from == SqlType::Float || !to.holds(&from),
         };
-        is_converted.then_some(CONVERTED)
+        is_converted.then(|| converted(&new.name))
     })
 }
 

@@ -106,7 +106,7 @@ async fn a_partition_that_brings_its_rows_fails_the_job() {
         server.run(&partition(2, "", &insert(2))).await;
         changelog.becomes(&[r#"{"id":1}"#, r#"{"id":2}"#]).await;
         server.run(&partition(3, &insert(3), "")).await;
-        changelog.fails_with(&[table, "attached partition"]).await;
+        changelog.fails_with(&[table, "attached with rows"]).await;
     }
 }
 
@@ -192,6 +192,26 @@ async fn a_session_that_logs_no_whole_rows_fails_the_job() {
             .run("CREATE VIEW w AS SELECT * FROM viewed; SET binlog_format = STATEMENT; UPDATE w SET v = 2")
             .await;
         changelog.fails_with(&["viewed", "STATEMENT or MIXED"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_statement_that_only_looks_like_maintenance_fails_the_job() {
+    for server in &[Kind::MySql, Kind::MariaDb].map(Server::start) {
+        let mut changelog = running(server, "audit", "").await;
+        let database = server.run("SELECT DATABASE()").await;
+        server
+            .run(&format!(
+                "CREATE TABLE cache (id int) ENGINE = MEMORY; CREATE TABLE heartbeat (id int);
+                 INSERT INTO heartbeat VALUES (1);
+                 CREATE TRIGGER counted AFTER DELETE ON heartbeat FOR EACH ROW UPDATE audit SET v = v + 1;
+                 SET binlog_format = STATEMENT; DELETE FROM `{database}`.`cache`;
+                 SET binlog_format = ROW; UPDATE audit SET v = 2"
+            ))
+            .await;
+        server.assert_adds_up(&mut changelog, "", "audit").await;
+        server.run(&format!("SET binlog_format = STATEMENT; DELETE FROM `{database}`.`heartbeat`")).await;
+        changelog.fails_with(&["audit", "through a trigger"]).await;
     }
 }
 

@@ -93,6 +93,31 @@ async fn await_answer(server: &Server, query: &str, expected: &str) {
 }
 
 #[tokio::test]
+async fn postgres_is_read_again_after_a_column_was_widened() {
+    let server = Server::shared(Kind::Postgres);
+    server.create("widened", "id int PRIMARY KEY, v int").await;
+    server.create("widened_copy", "id int PRIMARY KEY, v bigint").await;
+    server.run("INSERT INTO widened VALUES (1, 1)").await;
+    let folder = tempfile::tempdir().unwrap();
+    let script = format!(
+        "SET 'restart-strategy.type' = 'exponential-delay'; SET 'execution.checkpointing.interval' = '200 ms';
+         SET 'execution.checkpointing.dir' = 'file://{}'; {} {} INSERT INTO copied SELECT * FROM t",
+        folder.path().display(),
+        server.captured("t", "", "widened", ", 'slot.name' = 'widened'"),
+        server.scanned("copied", "", "widened_copy", ", 'sink.delivery-guarantee' = 'exactly-once'")
+    );
+    let _job = command(&script).spawn().unwrap();
+    await_answer(server, "SELECT v FROM widened_copy", "1").await;
+    server.run("ALTER TABLE widened ALTER v TYPE bigint; UPDATE widened SET v = 2").await;
+    await_answer(server, "SELECT v FROM widened_copy", "2").await;
+    server
+        .run("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = 'widened'")
+        .await;
+    server.run("UPDATE widened SET v = 3").await;
+    await_answer(server, "SELECT v FROM widened_copy", "3").await;
+}
+
+#[tokio::test]
 async fn in_mysql() {
     check(Kind::MySql, Product::MySql).await;
 }

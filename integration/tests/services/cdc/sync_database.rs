@@ -226,7 +226,7 @@ async fn any_other_change_stops_the_job() {
         let job = replication.start(&mut client, "").await;
         replication.await_equal("a", &client, job).await;
         replication.change(change).await;
-        assert_contains(&failure_of(&client, job).await, &[expected]);
+        assert_contains(&failure_of(&client, job).await, &[expected, "To go on from where the job stopped"]);
     }
 }
 

@@ -222,6 +222,53 @@ async fn tables_share_one_slot_which_ends_with_a_job_without_checkpoints() {
 }
 
 #[tokio::test]
+async fn windows_count_all_rows_of_a_snapshot_whose_times_fall() {
+    for server in [Kind::Postgres, Kind::MySql].map(Server::shared) {
+        let time = if server.kind == Kind::Postgres { "timestamp(3)" } else { "datetime(3)" };
+        server.create("visits", &format!("id int PRIMARY KEY, ts {time}")).await;
+        let rows = (0..300).map(|id| format!("({id}, '2025-01-0{} 12:00:00')", 3 - id / 100));
+        server.run(&format!("INSERT INTO visits VALUES {}", Vec::from_iter(rows).join(", "))).await;
+        let columns = "id INT PRIMARY KEY NOT ENFORCED, ts TIMESTAMP(3), WATERMARK FOR ts AS ts";
+        let mut changelog = Changelog::start(&format!(
+            "{} SELECT d, SUM(n) AS n FROM (
+               SELECT DAYOFMONTH(window_start) AS d, COUNT(*) AS n
+               FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' DAY)) GROUP BY window_start, window_end)
+             GROUP BY d",
+            server.captured("t", columns, "visits", ", 'scan.incremental.snapshot.chunk.size' = '10'")
+        ));
+        let days = [r#"{"d":1,"n":100}"#, r#"{"d":2,"n":100}"#, r#"{"d":3,"n":100}"#];
+        changelog.becomes(&days[..2]).await;
+        server.run("INSERT INTO visits VALUES (300, '2025-01-05 12:00:00')").await;
+        changelog.becomes(&days).await;
+    }
+}
+
+#[tokio::test]
+async fn a_table_is_idle_again_after_each_change() {
+    let server = Server::shared(Kind::Postgres);
+    let columns = "id INT PRIMARY KEY NOT ENFORCED, ts TIMESTAMP(3), WATERMARK FOR ts AS ts";
+    let mut script =
+        "SET 'table.exec.source.idle-timeout' = '200 ms'; SET 'parallelism.default' = '2';".to_owned();
+    for table in ["odd_days", "even_days"] {
+        server.create(table, "id int PRIMARY KEY, ts timestamp(3)").await;
+        script += &server.captured(table, columns, table, "");
+    }
+    server.run("INSERT INTO odd_days VALUES (1, '2025-01-01 12:00')").await;
+    let mut changelog = Changelog::start(&format!(
+        "{script} CREATE VIEW days AS SELECT * FROM odd_days UNION ALL SELECT * FROM even_days;
+         SELECT SUM(n) AS n FROM (
+           SELECT COUNT(*) AS n FROM TABLE(TUMBLE(TABLE days, DESCRIPTOR(ts), INTERVAL '1' DAY))
+           GROUP BY window_start, window_end)"
+    ));
+    // Each row ends the window of the other table's last row, once that table is idle.
+    for day in 2..12 {
+        let table = if day % 2 == 0 { "even_days" } else { "odd_days" };
+        server.run(&format!("INSERT INTO {table} VALUES ({day}, '2025-01-{day:02} 12:00')")).await;
+        changelog.becomes(&[&format!(r#"{{"n":{}}}"#, day - 1)]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_reader_that_is_behind_decodes_rows_with_the_types_of_their_time() {
     for server in [Kind::MySql, Kind::MariaDb].map(Server::shared) {
         server.create("behind", "id int PRIMARY KEY, e enum('a','b'), s set('a','b'), n smallint").await;
@@ -230,9 +277,9 @@ async fn a_reader_that_is_behind_decodes_rows_with_the_types_of_their_time() {
         let mut changelog = server.changes(columns, "behind", "");
         server.assert_adds_up(&mut changelog, columns, "behind").await;
         let changes = [
-            "ALTER TABLE behind MODIFY e enum('b','a'), MODIFY s set('b','a'), MODIFY n int",
+            "ALTER TABLE behind MODIFY e enum('b','a'), MODIFY s set('c','a','b'), MODIFY n int",
             "INSERT INTO behind VALUES (2, 'a', 'a', -1); UPDATE behind SET n = 2 WHERE id = 2",
-            "ALTER TABLE behind MODIFY e enum('a','c','b'), MODIFY s set('a','c','b'), MODIFY n int unsigned",
+            "ALTER TABLE behind MODIFY e enum('a','c','b'), MODIFY s set('d','c','a','b'), MODIFY n int unsigned",
         ];
         changelog.miss(server, &changes).await;
         changelog.becomes(&[r#"{"id":1,"e":"a","s":"a","n":1}"#, r#"{"id":2,"e":"a","s":"a","n":-1}"#]).await;

@@ -99,6 +99,13 @@ async fn an_alter_table_that_replaces_values_within_their_type_fails_the_job() {
         ("v int NOT NULL UNIQUE", "0", "ALTER TABLE $ MODIFY v int NOT NULL AUTO_INCREMENT".to_owned()),
         ("v text CHARSET utf8mb4", "_utf8mb4 x'D0B6'", format!("{lenient} CONVERT TO CHARACTER SET latin1")),
         ("v decimal(4,1)", "1.5", "ALTER TABLE $ MODIFY v decimal(9,3)".to_owned()),
+        ("v int", "-1", format!("{lenient} MODIFY v int unsigned")),
+        ("v set('a','b')", "'a,b'", "ALTER TABLE $ MODIFY v set('b','a')".to_owned()),
+        (
+            "x decimal(5,2), v decimal(8,2) AS (x * 2) STORED",
+            "1.25, DEFAULT",
+            "ALTER TABLE $ MODIFY x decimal(5,0)".to_owned(),
+        ),
         ("v int", "1", "ALTER IGNORE TABLE $ ADD UNIQUE (v)".to_owned()),
     ];
     for server in [Kind::MySql, Kind::MariaDb].map(Server::shared) {

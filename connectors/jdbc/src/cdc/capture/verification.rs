@@ -12,7 +12,7 @@ use crate::{
         snapshot::SnapshotProgress,
         state::{ReaderState, TableState},
     },
-    driver::change_log::{CONVERTED, CapturedTable, ROW_COUNT, RowChange},
+    driver::change_log::{CapturedTable, ROW_COUNT, RowChange, converted},
 };
 
 const MAYBE_TRUNCATED: &str = "has a partition that was truncated or rewritten, and the log does not say which: after a \
@@ -61,7 +61,8 @@ impl OpenLogTask<'_> {
             let table = &self.tables[number];
             match self.checksums.get_mut(table.id.as_str()).filter(|all| all.has_sum(&column)) {
                 Some(checksums) => Arc::make_mut(checksums).unverified.push(column),
-                None => report(table, if column == ROW_COUNT { MAYBE_TRUNCATED } else { CONVERTED })?,
+                None if column == ROW_COUNT => report(table, MAYBE_TRUNCATED)?,
+                None => report(table, &converted(&column))?,
             }
             self.must_verify = true;
         }
@@ -85,7 +86,7 @@ impl OpenLogTask<'_> {
             self.catch_up().await?;
             let emitted = Arc::make_mut(self.checksums.entry(id.into()).or_default());
             if let Some(what) = self.verification.take().and_then(|(_, server)| server.difference(emitted)) {
-                report(&self.tables[number], what)?;
+                report(&self.tables[number], &what)?;
             }
             emitted.unverified.drain(..columns.len());
         }
