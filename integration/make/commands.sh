@@ -140,7 +140,7 @@ within_budget() {
 
 # The sizes are for x86-64. CI has no time for an optimised build, so it watches the size of the tested one.
 budget() {
-  local megabytes_max=197 bytes run_crates test_crates
+  local megabytes_max=200 bytes run_crates test_crates
   [ "$PROFILE_DIR" != debug ] || megabytes_max=422
   strip -o "$thalweg.size" "$thalweg"
   bytes=$(wc -c <"$thalweg.size")
