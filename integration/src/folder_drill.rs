@@ -23,6 +23,7 @@ use crate::{
     logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     stream_drill::{compare, counted},
+    wait,
     web_hdfs::WebHdfs,
 };
 
@@ -65,8 +66,6 @@ pub struct Outcome {
     /// The number of Parquet files in the output.
     pub files: usize,
     pub partitions: usize,
-    /// The number of partitions that were committed before the job was drained.
-    pub committed_early: usize,
     pub restarts: u64,
 }
 
@@ -192,7 +191,10 @@ impl RunningDrill {
             }
         }
         self.wait_until_read(job, self.drill.files).await?;
-        let committed_early = committed_partitions(&storage.files("out").await?).len();
+        // A partition spans a minute, and is committed while the job runs.
+        let half = (self.drill.files * SECONDS / 60 / 2) as usize;
+        let is_committed = async || Ok(committed_partitions(&storage.files("out").await?).len() >= half);
+        wait::until("half of the partitions", is_committed).await?;
         self.drain(job).await?;
         tokio::time::timeout(TIMEOUT, client.wait(job)).await.context("the job did not end")??;
         let details = self.cluster.get(&format!("/v1/jobs/{job}")).await?;
@@ -203,7 +205,7 @@ impl RunningDrill {
         let found = counted(&client.sql("SELECT window_end, k, n, s, part FROM windows").await?)?;
         compare(&expected, &found)?;
         let restarts = details["restarts"].as_u64().unwrap_or_default();
-        Ok(Outcome { rows: expected.len(), files, partitions, committed_early, restarts })
+        Ok(Outcome { rows: expected.len(), files, partitions, restarts })
     }
 
     async fn client(&self, mode: &str, watched: &str) -> Result<Client> {

@@ -17,5 +17,4 @@ async fn output_is_exactly_once_and_in_few_files_when_workers_are_killed() {
     let config = ClusterConfig::new(binary(), folder_drill::WORKERS, folder_drill::SLOTS);
     let outcome = folder_drill::run(config, drill).await.unwrap();
     assert!((20..=21).contains(&outcome.partitions), "{outcome:?}");
-    assert!(outcome.committed_early >= 10, "partitions are complete while the job runs: {outcome:?}");
 }
