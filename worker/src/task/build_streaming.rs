@@ -45,9 +45,9 @@ use tokio::sync::{mpsc, watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
-    announcer::Announcer,
     checkpointing::Checkpointing,
     ended::TaskError,
+    idleness_announcer::IdlenessAnnouncer,
     input::{
         Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, ProducerStreams, SourceInput,
         TableWatermark, TaskInput, Timing, check_ranges, start_together,
@@ -209,7 +209,7 @@ impl StreamingParts<'_> {
             ChainInput::Edges { .. } | ChainInput::TwoInput { .. } => 0..0,
         };
         Ok(StreamingTask {
-            announcers: parts.map(|part| Announcer::new(subtask.vertex, part)).collect(),
+            announcers: parts.map(|part| IdlenessAnnouncer::new(subtask.vertex, part)).collect(),
             first_rows: first_rows(self.descriptor, &context),
             input,
             chain,

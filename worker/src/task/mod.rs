@@ -23,5 +23,5 @@ pub mod lookups;
 pub mod streaming;
 pub mod build_streaming;
 pub mod stream;
-mod announcer;
+mod idleness_announcer;
 pub mod attempt;

@@ -23,10 +23,10 @@ use tokio::{
 };
 
 use super::{
-    announcer::Announcer,
     checkpointing::{Checkpointing, SyncPart},
     ended::TaskError,
     explained::explained,
+    idleness_announcer::IdlenessAnnouncer,
     input::{InputElement, TaskInput},
     stream_output::StreamOutput,
     work_timer::WorkTimer,
@@ -66,7 +66,7 @@ pub struct StreamingTask {
     /// If the source is a database's log, the edge and the schema of each split's rows.
     pub table_edges: Vec<(EdgeId, SchemaRef)>,
     /// One for each of `table_edges`, or else one if the task reads a source.
-    pub announcers: Vec<Announcer>,
+    pub announcers: Vec<IdlenessAnnouncer>,
     /// The settings for opening the sink, if the task has one.
     pub sink: Option<StreamSink>,
     /// Taken when the sink is opened.
@@ -453,7 +453,7 @@ impl StreamingTask {
                 Element::Watermark(watermark) => {
                     counters.event_time.note_output(watermark);
                     if let Some(announcement) =
-                        self.announcers.first_mut().and_then(Announcer::before_progress)
+                        self.announcers.first_mut().and_then(IdlenessAnnouncer::before_progress)
                     {
                         output.signal(announcement).await?;
                     }
@@ -461,7 +461,9 @@ impl StreamingTask {
                 }
                 Element::Idle => {
                     counters.event_time.note_idle();
-                    if let Some(announcement) = self.announcers.first_mut().and_then(Announcer::before_idle) {
+                    if let Some(announcement) =
+                        self.announcers.first_mut().and_then(IdlenessAnnouncer::before_idle)
+                    {
                         output.signal(announcement).await?;
                     }
                     output.signal(Signal::Idle).await?;

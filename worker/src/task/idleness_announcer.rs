@@ -6,12 +6,12 @@ use thalweg_graph::VertexId;
 use crate::exchange::event::{Announcement, Signal};
 
 /// Follows the idleness of one subtask of a source, or of one table of a log.
-pub struct Announcer {
+pub struct IdlenessAnnouncer {
     next: Announcement,
     is_idle: bool,
 }
 
-impl Announcer {
+impl IdlenessAnnouncer {
     pub fn new(source: VertexId, part: u32) -> Self {
         Self { next: Announcement { source, part: Some(part), sequence: i64::MIN }, is_idle: false }
     }
