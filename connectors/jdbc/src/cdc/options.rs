@@ -29,6 +29,7 @@ const TIMESTAMP: &str = "scan.startup.timestamp-millis";
 const CHUNK_SIZE: &str = "scan.incremental.snapshot.chunk.size";
 const PUBLICATION: &str = "debezium.publication.name";
 const AUTOCREATE: &str = "debezium.publication.autocreate.mode";
+const WITHOUT_TRIGGERS: &str = "tables-without-triggers";
 const CHUNK_ROWS: u64 = 8096;
 
 /// Makes the texts of values in PostgreSQL's log exact, and the same as in a query. A query fails if row security
@@ -90,6 +91,7 @@ const MYSQL_OPTIONS: &[OptionSpec] = &[
     option(TIMESTAMP, ValueType::Number, "The time to start at, in epoch milliseconds"),
     option("server-id", ValueType::Text, "The id as a replica. Of a range, the first is taken"),
     option("server-time-zone", ValueType::Text, "The zone in which a `TIMESTAMP` is read as a local time"),
+    option(WITHOUT_TRIGGERS, ValueType::Text, "Other tables, for which sessions may log statements"),
 ];
 
 const POSTGRES_OPTIONS: &[OptionSpec] = &[
@@ -143,6 +145,7 @@ pub struct CdcOptions {
     publication: String,
     may_publish: bool,
     server_id: Option<u32>,
+    without_triggers: Vec<TableName>,
 }
 
 /// A name, or a regular expression for whole names.
@@ -235,6 +238,7 @@ impl CdcOptions {
                 "a number above 0, or a range such as `5400-5404`",
                 |text| text.split('-').next()?.trim().parse().ok().filter(|id| *id > 0),
             )?,
+            without_triggers: parsed(given, WITHOUT_TRIGGERS, TABLE_NAMES, table_names)?.unwrap_or_default(),
         })
     }
 
@@ -261,10 +265,21 @@ impl CdcOptions {
             publication: self.publication.clone(),
             may_publish: all.iter().all(|options| options.may_publish),
             server_id: all.iter().find_map(|options| options.server_id),
+            without_triggers: all.iter().flat_map(|options| options.without_triggers.clone()).collect(),
             takes_checkpoints,
             timeout: self.database.retry_timeout,
         }
     }
+}
+
+const TABLE_NAMES: &str = "names such as `percona.checksums`, with commas between them";
+
+fn table_names(text: &str) -> Option<Vec<TableName>> {
+    let table = |text: &str| {
+        let (database, name) = text.trim().split_once('.')?;
+        Some(TableName { schema: Some(database.to_owned()), name: name.to_owned() })
+    };
+    text.split(',').map(table).collect()
 }
 
 const SLOT_NAME: &str = "up to 63 lower-case letters, digits and `_`";

@@ -139,6 +139,8 @@ pub struct LogSettings {
     pub may_publish: bool,
     /// The first id of `server-id`.
     pub server_id: Option<u32>,
+    /// `tables-without-triggers`.
+    pub without_triggers: Vec<TableName>,
     pub takes_checkpoints: bool,
     pub timeout: Duration,
 }

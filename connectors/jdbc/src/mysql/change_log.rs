@@ -24,7 +24,6 @@ use super::{
     describe,
     error::{closed, permanent},
     gtids::{Gtid, GtidSet},
-    literal::string,
     logged_statement::LoggedStatement,
     logged_table::{BinlogTable, columns_of},
     read,
@@ -77,6 +76,7 @@ pub struct MySqlLog {
     transaction: Option<OpenTransaction>,
     mark: BinlogOffset,
     timeout: Duration,
+    without_triggers: Vec<TableName>,
 }
 
 impl MySqlLog {
@@ -130,6 +130,7 @@ impl MySqlLog {
             transaction: None,
             mark: BinlogOffset::default(),
             timeout: settings.timeout,
+            without_triggers: settings.without_triggers.clone(),
         };
         if is_assumed {
             log.read_ahead(settings.server_id).await?;
@@ -231,12 +232,9 @@ impl MySqlLog {
         if !["COMMIT", "ROLLBACK"].contains(&sql) {
             let mut statement = LoggedStatement::new(sql, database, self.server.ignores_case());
             statement.is_strict = is_strict(session);
+            statement.without_triggers.clone_from(&self.without_triggers);
             changes.created.extend(statement.created());
-            let is_of_server = match statement.emptied() {
-                Some(table) => is_in_memory(&mut self.client, &table).await?,
-                None => false,
-            };
-            for number in (0..self.tables.len()).filter(|_| !is_of_server) {
+            for number in 0..self.tables.len() {
                 if self.has_rows_ahead.is_some() {
                     self.count_statement(&statement, number)?;
                 } else if !self.added.contains(&number) && !self.skip_statement(&statement, number) {
@@ -374,16 +372,6 @@ impl MySqlLog {
             self.last_change.offset = self.read_bytes;
         }
     }
-}
-
-/// Returns `false` also if the user may not see the table.
-async fn is_in_memory(client: &mut Client, table: &TableName) -> DriverResult<bool> {
-    let sql = format!(
-        "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} AND ENGINE = 'MEMORY'",
-        string(table.schema.as_deref().unwrap_or_default()),
-        string(&table.name)
-    );
-    Ok(!client.query(&sql).await?.is_empty())
 }
 
 fn is_strict(session: &StatusVars<'_>) -> bool {

@@ -30,7 +30,8 @@ const NO_COLUMN: [&str; 12] = [
 
 const NOT_ROWS: &str = "may have been changed by a session with `binlog_format` STATEMENT or MIXED, also through a \
                         trigger or a view, and the log lacks such rows: ask the administrator for ROW in all \
-                        sessions, and start the job without state";
+                        sessions, and start the job without state. If the session has only written a table that has no \
+                        triggers, as `pt-table-checksum` does, name that in `tables-without-triggers` and restore the job";
 const IGNORED: &str = "may have rows that `ALTER TABLE` has converted or deleted because of `IGNORE`, and the log does \
                        not have them: start the job without state";
 pub const VERSIONED: &str = "is system-versioned, so the log mixes its history with its rows: leave it out, or ask its \
@@ -48,6 +49,8 @@ pub struct LoggedStatement {
     ignores_case: bool,
     /// Whether the session's `sql_mode` refuses a value that does not fit, rather than replacing it.
     pub is_strict: bool,
+    /// `tables-without-triggers`. The user may not see triggers, and the server shows only today's.
+    pub without_triggers: Vec<TableName>,
 }
 
 impl LoggedStatement {
@@ -60,7 +63,13 @@ impl LoggedStatement {
         if starts(&tokens, &["SET", "STATEMENT"]) {
             tokens.drain(..tokens.iter().position(|token| is(token, "FOR")).map_or(0, |at| at + 1));
         }
-        Self { tokens, database: database.to_owned(), ignores_case, is_strict: true }
+        Self {
+            tokens,
+            database: database.to_owned(),
+            ignores_case,
+            is_strict: true,
+            without_triggers: Vec::new(),
+        }
     }
 
     /// Returns the names of the tables that the statement may have created.
@@ -121,7 +130,7 @@ impl LoggedStatement {
                 REPLACED
             }
             "INSERT" | "REPLACE" | "UPDATE" | "DELETE"
-                if names(before_values(rest)) || !self.is_maintenance(rest) =>
+                if names(before_values(rest)) || !self.has_no_triggers(rest) =>
             {
                 NOT_ROWS
             }
@@ -156,24 +165,13 @@ impl LoggedStatement {
     }
 
     /// Returns whether the tokens after the verb name one table without triggers. Amazon RDS writes statements to
-    /// the database `mysql`, which cannot have any, and `pt-table-checksum` to a table that it has created.
-    fn is_maintenance(&self, tokens: &[Token]) -> bool {
+    /// the database `mysql`, which cannot have any.
+    fn has_no_triggers(&self, tokens: &[Token]) -> bool {
         let Some((table, [])) = self.table(skip(before_values(tokens), &["INTO", "FROM"])) else {
             return false;
         };
-        matches!(
-            (table.schema.as_deref(), table.name.as_str()),
-            (Some("mysql"), _) | (Some("percona"), "checksums")
-        )
-    }
-
-    /// Returns the table of a `DELETE` in the form with which older servers empty a `MEMORY` table after a restart.
-    pub fn emptied(&self) -> Option<TableName> {
-        let is_delete = starts(&self.tokens, &["DELETE", "FROM"]);
-        match self.table(self.tokens.get(2..).filter(|_| is_delete)?)? {
-            (table, []) => Some(table),
-            _ => None,
-        }
+        table.schema.as_deref() == Some("mysql")
+            || self.without_triggers.iter().any(|other| self.is_same_table(other, &table))
     }
 
     fn names(&self, mut tokens: &[Token], table: &TableName) -> bool {
@@ -394,8 +392,10 @@ mod tests {
             column.name.clone() + if column.type_name.is_empty() { "?" } else { "" }
         };
         let read = Column { name: "a".to_owned(), ..Column::default() };
-        match LoggedStatement::new(sql, "shop", false).apply(&table, &mut columns, &[&read], &mut Vec::new())
-        {
+        let mut statement = LoggedStatement::new(sql, "shop", false);
+        let checksums = TableName { schema: Some("percona".to_owned()), name: "checksums".to_owned() };
+        statement.without_triggers = vec![checksums, table.clone()];
+        match statement.apply(&table, &mut columns, &[&read], &mut Vec::new()) {
             Ok(()) => Vec::from_iter(columns.iter().map(shown)).join(" "),
             Err(lost) => lost,
         }
@@ -462,6 +462,7 @@ mod tests {
             ("INSERT INTO other.with_trigger VALUES (1)", NOT_ROWS),
             ("INSERT INTO heartbeat VALUES (1)", NOT_ROWS),
             ("REPLACE INTO checksums VALUES (1)", NOT_ROWS),
+            ("DELETE FROM t", NOT_ROWS),
             ("DELETE FROM `shop`.`with_trigger`", NOT_ROWS),
             ("UPDATE mysql.db, shop.with_trigger SET b = 1", NOT_ROWS),
             ("SELECT `shop`.`f`(1)", NOT_ROWS),

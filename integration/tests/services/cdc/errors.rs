@@ -196,22 +196,24 @@ async fn a_session_that_logs_no_whole_rows_fails_the_job() {
 }
 
 #[tokio::test]
-async fn a_statement_that_only_looks_like_maintenance_fails_the_job() {
-    for server in &[Kind::MySql, Kind::MariaDb].map(Server::start) {
-        let mut changelog = running(server, "audit", "").await;
+async fn statements_may_be_logged_only_for_tables_without_triggers() {
+    // With GTIDs, MySQL itself refuses the last statement.
+    for server in &[Kind::MySqlWithoutGtids, Kind::MariaDb].map(Server::start) {
         let database = server.run("SELECT DATABASE()").await;
+        let option = format!(", 'tables-without-triggers' = 'other.t, {database}.checksums'");
+        let mut changelog = running(server, "audit", &option).await;
         server
-            .run(&format!(
-                "CREATE TABLE cache (id int) ENGINE = MEMORY; CREATE TABLE heartbeat (id int);
-                 INSERT INTO heartbeat VALUES (1);
-                 CREATE TRIGGER counted AFTER DELETE ON heartbeat FOR EACH ROW UPDATE audit SET v = v + 1;
-                 SET binlog_format = STATEMENT; DELETE FROM `{database}`.`cache`;
-                 SET binlog_format = ROW; UPDATE audit SET v = 2"
-            ))
+            .run(
+                "CREATE TABLE checksums (id int); CREATE TABLE cache (id int) ENGINE = MEMORY;
+                 INSERT INTO cache VALUES (1);
+                 CREATE TRIGGER counted AFTER DELETE ON cache FOR EACH ROW UPDATE audit SET v = v + 1;
+                 SET binlog_format = STATEMENT; REPLACE INTO checksums SELECT COUNT(*) FROM audit;
+                 SET binlog_format = ROW; UPDATE audit SET v = 2",
+            )
             .await;
         server.assert_adds_up(&mut changelog, "", "audit").await;
-        server.run(&format!("SET binlog_format = STATEMENT; DELETE FROM `{database}`.`heartbeat`")).await;
-        changelog.fails_with(&["audit", "through a trigger"]).await;
+        server.run(&format!("SET binlog_format = STATEMENT; DELETE FROM `{database}`.`cache`")).await;
+        changelog.fails_with(&["audit", "through a trigger", "`tables-without-triggers`"]).await;
     }
 }
 
