@@ -51,6 +51,29 @@ pub fn end_of(log: &[u8]) -> Option<(i64, Option<i32>)> {
     ))
 }
 
+/// Returns whether the first entry is a batch of this producer that spans the offset and has records left.
+pub fn begins_with(log: &[u8], producer_id: i64, offset: i64) -> bool {
+    first(log).and_then(header).is_some_and(|header| {
+        header.producer_id == producer_id && header.base_offset <= offset && header.records_count > 0
+    })
+}
+
+/// Returns the first entry that ends a transaction of this producer.
+pub fn marker_of(log: &[u8], producer_id: i64) -> Option<&[u8]> {
+    entries(log).find(|entry| {
+        header(entry)
+            .is_some_and(|header| header.attributes.is_control_batch && header.producer_id == producer_id)
+    })
+}
+
+pub fn is_abort(marker: &[u8]) -> Option<bool> {
+    LogEntry::of_batch(Bytes::copy_from_slice(marker))?.1.is_abort_marker()
+}
+
+fn header(entry: &[u8]) -> Option<RecordBatchHeader> {
+    RecordBatchHeader::peek(entry).ok().filter(|_| is_batch(entry))
+}
+
 /// A record batch, or a message, which holds further messages if it is compressed.
 pub(super) struct LogEntry {
     pub batch: FetchedBatch,

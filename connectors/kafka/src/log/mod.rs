@@ -20,7 +20,7 @@ use thalweg_connector_core::error::{Error, Result};
 use self::entry::LogEntry;
 pub use self::{
     compression::Decompressor,
-    entry::{NO_TIMESTAMP, end_of},
+    entry::{NO_TIMESTAMP, begins_with, end_of, is_abort, marker_of},
     records::{RecordGroup, RecordView},
 };
 use crate::client::failed;

@@ -54,7 +54,8 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
     let options = KafkaOptions::of(&sink.table)?;
     let client = Client::connect(&options).await?;
     let api_timeout = client.properties.api_timeout();
-    let (mut unresolved, mut committed) = (Vec::new(), Vec::new());
+    let mut unresolved = Vec::new();
+    let mut committed = Vec::new();
     for committable in committables {
         let transaction: Transaction = committable::decode(committable)?;
         outcome.rows += transaction.rows;
@@ -69,8 +70,7 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
             Resolution::Unknown => unresolved.push(transaction),
         }
     }
-    // Check sample records last, because any open transaction hides later records from a `read_committed`
-    // consumer.
+    // These may take long or fail, and Kafka's timeout runs for the open ones.
     for transaction in unresolved {
         match outcome::read(&client, &transaction, api_timeout).await? {
             Outcome::Committed => {}

@@ -1,63 +1,89 @@
-//! Finds a transaction's outcome when its coordinator cannot tell, by reading one of its records.
+//! Finds a transaction's outcome when its coordinator cannot tell, by reading from one of its records to its marker.
+//!
+//! A `read_committed` consumer could not tell either: an older open transaction hides the record from it, and a
+//! restored job aborts such a one only after this commit.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use bytes::Bytes;
 use krafka::{
+    __private::{
+        kafka_metadata,
+        protocol::{ApiKey, FetchPartitionRequest, FetchRequest, FetchResponse, FetchTopicRequest},
+    },
     KrafkaError,
     admin::{ListOffsetsOptions, OffsetSpec},
-    consumer::{AutoOffsetReset, Consumer, IsolationLevel, TopicPartition},
+    consumer::TopicPartition,
+    error::ErrorCode,
 };
 use thalweg_connector_core::error::Result;
+use thalweg_net::Backoff;
 
 use super::committable::{SampleRecord, Transaction};
-use crate::client::{Client, RETRY_DELAY, failed, is_missing};
+use crate::{
+    client::{Client, RETRY_DELAY, failed, is_missing},
+    log,
+    versions::call,
+};
 
-/// What a transaction's sample record shows.
+const FETCH_BYTES: i32 = 4 << 20;
+
+/// What the partition of a transaction's sample record shows.
 pub enum Outcome {
     Committed,
-    /// The record is in the log, but hidden from `read_committed` consumers.
     Aborted,
     /// Retention, compaction or the deletion of its topic has removed the record.
     Gone,
 }
 
-/// Reads the sample record of a transaction that is no longer open.
+/// Returns the outcome of a transaction that is no longer open.
 pub async fn read(client: &Client, transaction: &Transaction, timeout: Duration) -> Result<Outcome> {
     let Some(sample) = &transaction.sample else { return Ok(Outcome::Gone) };
-    let outcome = outcome(client, sample, Instant::now() + timeout).await;
+    let outcome = outcome(client, transaction.producer_id, sample, timeout).await;
     outcome.map_err(|error| failed("look for the rows of a transaction in", &sample.topic, error))
 }
 
-async fn outcome(client: &Client, sample: &SampleRecord, deadline: Instant) -> Result<Outcome, KrafkaError> {
+async fn outcome(
+    client: &Client,
+    producer_id: i64,
+    sample: &SampleRecord,
+    timeout: Duration,
+) -> Result<Outcome, KrafkaError> {
     if !is_within_log(client, sample).await? {
         return Ok(Outcome::Gone);
     }
-    let levels = [
-        (IsolationLevel::ReadCommitted, Outcome::Committed),
-        (IsolationLevel::ReadUncommitted, Outcome::Aborted),
-    ];
-    for (isolation, outcome) in levels {
-        let consumer = client
-            .kafka
-            .consumer_without_group()
-            .isolation_level(isolation)
-            // If the offset is out of range, the consumer moves away from it, which `sees` notices.
-            .auto_offset_reset(AutoOffsetReset::Latest)
-            .max_poll_records(1)
-            .metrics_push(false)
-            .build()
-            .await?;
-        let seen = sees(&consumer, sample, deadline).await;
-        let _ = consumer.close().await;
-        if seen? {
-            return Ok(outcome);
+    let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(timeout);
+    let mut offset = sample.offset;
+    while !backoff.is_expired() {
+        let entries = match fetch(client, sample, offset).await {
+            Ok(entries) => entries,
+            Err(KrafkaError::Broker { code: ErrorCode::OffsetOutOfRange, .. }) => return Ok(Outcome::Gone),
+            Err(error) if error.is_retriable() && backoff.has_time() => {
+                // The partition may have another leader.
+                let _ = kafka_metadata(&client.kafka).force_refresh(Some(&[&sample.topic])).await;
+                Bytes::new()
+            }
+            Err(error) => return Err(error),
+        };
+        let Some((end, _)) = log::end_of(&entries) else {
+            backoff.wait().await;
+            continue;
+        };
+        // Compaction keeps a marker only while its transaction has records, so a later one would be found.
+        if offset == sample.offset && !log::begins_with(&entries, producer_id, offset) {
+            return Ok(Outcome::Gone);
+        }
+        match log::marker_of(&entries, producer_id).map(log::is_abort) {
+            Some(Some(true)) => return Ok(Outcome::Aborted),
+            Some(Some(false)) => return Ok(Outcome::Committed),
+            Some(None) => return Ok(Outcome::Gone),
+            None => offset = end,
         }
     }
-    Ok(Outcome::Gone)
+    Err(KrafkaError::timeout("the search for the marker that ends the transaction"))
 }
 
-/// Returns `false` if the topic was deleted, or created again with fewer partitions or records. A consumer
-/// would wait there for a record that never comes.
+/// Returns `false` if the topic was deleted, or created again with fewer partitions or records.
 async fn is_within_log(client: &Client, sample: &SampleRecord) -> Result<bool, KrafkaError> {
     let SampleRecord { topic, partition, offset } = sample;
     let admin = client.admin();
@@ -71,27 +97,28 @@ async fn is_within_log(client: &Client, sample: &SampleRecord) -> Result<bool, K
     Ok(ends.into_values().next().transpose()?.is_some_and(|end| *offset < end.offset))
 }
 
-async fn sees(consumer: &Consumer, sample: &SampleRecord, deadline: Instant) -> Result<bool, KrafkaError> {
-    let SampleRecord { topic, partition, offset } = sample;
-    consumer.assign(topic, vec![*partition]).await?;
-    consumer.seek(topic, *partition, *offset).await?;
-    loop {
-        match consumer.poll(RETRY_DELAY).await {
-            Ok(records) => {
-                if let Some(record) = records.first() {
-                    return Ok(record.offset == *offset);
-                }
-                if consumer.position(topic, *partition).await.is_some_and(|position| position != *offset) {
-                    return Ok(false);
-                }
-            }
-            Err(error) if error.is_retriable() => {}
-            Err(error) => return Err(error),
-        }
-        if Instant::now() >= deadline {
-            return Err(KrafkaError::timeout(
-                "the read of a record, which another open transaction may hide",
-            ));
-        }
+/// Returns the partition's log from the offset on, with open and aborted transactions.
+async fn fetch(client: &Client, sample: &SampleRecord, offset: i64) -> Result<Bytes, KrafkaError> {
+    let mut partition = FetchPartitionRequest::default();
+    partition.partition = sample.partition;
+    partition.fetch_offset = offset;
+    partition.partition_max_bytes = FETCH_BYTES;
+    let mut topic = FetchTopicRequest::default();
+    topic.topic.clone_from(&sample.topic);
+    topic.partitions.push(partition);
+    let mut request = FetchRequest::default();
+    request.max_bytes = FETCH_BYTES;
+    request.topics.push(topic);
+
+    let metadata = kafka_metadata(&client.kafka);
+    metadata.refresh_for_topics(Some(&[&sample.topic])).await?;
+    let leader = metadata.get_leader_connection(&sample.topic, sample.partition).await?;
+    let response: FetchResponse = call(&leader, ApiKey::Fetch, 4..=12, &request).await?;
+    match response.responses.into_iter().flat_map(|topic| topic.partitions).next() {
+        Some(found) if found.error_code == ErrorCode::None => Ok(found.records.unwrap_or_default()),
+        found => Err(KrafkaError::broker(
+            found.map_or(response.error_code, |found| found.error_code),
+            "Fetch was refused",
+        )),
     }
 }

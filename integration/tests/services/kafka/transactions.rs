@@ -96,7 +96,15 @@ async fn a_repeated_commit_does_not_wait_for_other_transactions() {
     let again = tokio::time::timeout(TIMEOUT / 2, table.commit(std::slice::from_ref(&first))).await;
     assert_eq!(again.expect("the commit should not wait for the open transaction").unwrap(), 1);
     assert_eq!(topics.values("again").await.unwrap(), Vec::<String>::new());
-    assert_eq!(table.commit(&[second]).await.unwrap(), 1);
+    assert_eq!(table.commit(std::slice::from_ref(&second)).await.unwrap(), 1);
+
+    // After a fence, only the log has the outcomes.
+    write(writer.as_mut(), &[4]).await.unwrap();
+    let aborted = writer.prepare(CheckpointId(3)).await.unwrap().unwrap();
+    table.writer(schema(), 1).await.unwrap();
+    assert_eq!(table.commit(&[first, second]).await.unwrap(), 2);
+    let error = table.commit(&[aborted]).await.unwrap_err().to_string();
+    assert!(error.contains("are lost"), "{error}");
     assert_eq!(other.commit(&[open]).await.unwrap(), 1);
     assert_eq!(topics.values("again").await.unwrap(), [row(1), row(2), row(3)]);
 }
