@@ -2,6 +2,10 @@
 //!
 //! For each hash join whose probe rows come from another vertex, the producer of the build side gets one more
 //! edge. It broadcasts the keys to the earliest vertex that can drop probe rows by them.
+//!
+//! The keys are those that enter the join's vertex, so another join within it does not reduce them.
+//! Duplicates count towards the limit. A producer stops just after the limit, which tells a consumer that
+//! keys may be missing.
 
 use std::{collections::BTreeMap, iter::successors, sync::Arc};
 

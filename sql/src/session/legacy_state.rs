@@ -1,4 +1,8 @@
 //! Plans a statement so that it fits the state of an earlier release (the options `table.exec.legacy-*`).
+//!
+//! The format version selects `legacy-state`, and manifests pass it on to later savepoints. The other options
+//! are tried unless the current plan fits exactly. One stays on only if more state then fits, if only its
+//! plan starts no operator empty, or if the statement is otherwise refused.
 
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,

@@ -1,5 +1,8 @@
 //! Wraps each operator of a plan for `EXPLAIN ANALYZE`. The wrapper counts the operator's rows and CPU time, and
 //! gives it a memory pool that notes its peak. Other plans have no wrappers.
+//!
+//! An operator's inputs may thus be wrappers. It must not look at their type when it starts, or keep an input
+//! of its own.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,8 @@
 //! Finds the aggregates, and the subqueries of `IN` and `EXISTS`, that a plan for one process has several times,
 //! as when it reads a view twice. They are computed once. On a cluster, such copies share a vertex instead.
+//!
+//! Copies stay apart if all are on the probe side of a join, whose keys may make each of them cheap. So do
+//! the copies of a subquery if one is a build side and the other a probe side.
 
 use std::{cmp::Reverse, sync::Arc};
 

@@ -1,4 +1,7 @@
 //! Describes what each operator's state means, so that a restore can tell whether stored state fits it.
+//!
+//! A description includes the uids of the stateful operators that feed it. If one of those starts empty, so
+//! does the operator: it would otherwise see their results a second time, without retractions.
 
 use datafusion::{
     arrow::datatypes::DataType,

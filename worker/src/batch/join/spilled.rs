@@ -2,6 +2,9 @@
 //!
 //! The smaller part of a pair is the build side. If even that does not fit, both are divided again. A part
 //! that does not shrink that way has few keys or none; it is joined in portions, each with a pass over the other part.
+//!
+//! If a shared build side spills, each thread reads all of it again. For a join that emits unmatched build
+//! rows, one thread joins the spilled parts.
 
 use std::sync::Arc;
 
