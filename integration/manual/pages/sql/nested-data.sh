@@ -1,0 +1,2 @@
+run 'WITH ORDINALITY'
+table 7,1 8,2
