@@ -1,7 +1,7 @@
 //! Apache Iceberg tables, in REST, Hive and Hadoop catalogs.
 //!
 //! This crate reads and writes the metadata, and `thalweg-files` reads and writes the data files.
-//! docs/internals/decisions/0054 describes the commit protocol.
+//! docs/internals/decisions/0054 gives the reasons.
 //!
 //! Modules are listed in dependency order: each uses only those above it.
 

@@ -1,6 +1,9 @@
 //! Plans scans of `jdbc` tables. Planning connects to the database, to check the columns, to estimate the row
 //! count and to find the ends of a column that is split. A split's descriptor is its SQL condition,
 //! followed by those of the ranges that share its snapshot, or by the `AS OF` clause of all splits.
+//!
+//! Only `scan.partition.num` splits a scan among tasks, because no process outlives them all to hold a
+//! snapshot that they could share.
 
 use std::fmt;
 

@@ -1,5 +1,9 @@
 //! Applies staged rows to their table in one transaction. An early return closes the connection, which rolls
 //! the transaction back.
+//!
+//! The transaction of an `INSERT` has no DDL, because DDL commits in MySQL and Oracle. Staging tables are
+//! dropped only after the quorum has forgotten their committables. Earlier releases left no record of a job's
+//! last commit, so if all markers of such a commit are gone, its rows count as committed.
 
 use arrow::datatypes::Schema;
 use futures::future::BoxFuture;

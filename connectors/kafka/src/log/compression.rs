@@ -1,4 +1,6 @@
 //! Decompresses the records of a batch, or the value of a message that holds other messages.
+//!
+//! The client library's `zstd` feature stays off, because it would change the `zstd` build that Parquet uses.
 
 use std::io::Read;
 

@@ -2,6 +2,8 @@
 //!
 //! Running separately lets fetching overlap with decoding, and a cancelled read never interrupts a request.
 //! The task keeps one fetch under way at each broker, retries failures and discovers new partitions.
+//!
+//! It opens no fetch sessions (KIP-227), so each request lists all its partitions on that broker.
 
 mod partition;
 mod requests;

@@ -4,6 +4,8 @@
 //! numbers its ids without gaps, so they are fenced in order until a new one is reached. Two more ids carry no
 //! transactions: their epochs tell the JobManager how many vertices and attempts to try. A transaction that is
 //! missed delays `read_committed` consumers until its timeout, and loses no row.
+//!
+//! An attempt that starts after its successor goes unnoticed here. Its transactions are never committed.
 
 use std::{
     ops::Range,

@@ -1,5 +1,7 @@
 //! Finds the next time of a schedule for the leader to settle, even if the clock or the zone rules are not
 //! those under which the earlier times were settled.
+//!
+//! A run's variables follow the zone rules of the leader that starts it, even if it fired under earlier ones.
 
 use std::time::Duration;
 

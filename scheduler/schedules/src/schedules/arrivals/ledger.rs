@@ -2,6 +2,8 @@
 //!
 //! It holds a 64-bit hash of each name, and no time. A file that is moved in keeps its old modification time,
 //! and one that is rewritten gets a new one, so times cannot tell what is new.
+//!
+//! Two of 50,000 names share a hash with a probability below one in ten billion.
 
 use std::{collections::BTreeSet, sync::Arc};
 

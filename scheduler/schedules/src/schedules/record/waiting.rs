@@ -1,5 +1,8 @@
 //! Moves a waiting run from stage to stage. The leader reports when upstreams have succeeded and when data is
 //! there. Whose turn it is follows from the record alone.
+//!
+//! Each command names the stage that it ends, so a late or repeated one does nothing. A waiting run never
+//! holds up an earlier time or arrival of its schedule, because it may be waiting for that one.
 
 use super::{ScheduleRecord, Step};
 use crate::schedules::{
