@@ -58,7 +58,7 @@ pub struct Route {
     pub method: &'static str,
     /// The path template, such as `/jobs/{jobid}`.
     pub path: &'static str,
-    /// One sentence for the OpenAPI document.
+    /// Describes the operation, its limits and its differences from Flink, for OpenAPI and the manual.
     pub summary: &'static str,
     /// The accepted query parameters. Any other is rejected.
     pub parameters: &'static [&'static str],

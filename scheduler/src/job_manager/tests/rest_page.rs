@@ -1,34 +1,43 @@
 //! Checks `docs/operations/rest.md` and the OpenAPI document against the route table.
 
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, env, fs};
 
 use super::server::Server;
 use crate::{
-    rest::{route::Responder, routes::ROUTES},
+    rest::{
+        route::{Responder, Route},
+        routes::ROUTES,
+    },
     testing::in_crate,
 };
+
+const START: &str = "| Operation | Description |\n| --- | --- |\n";
 
 fn served() -> BTreeSet<String> {
     ROUTES.iter().map(|route| format!("{} {}", route.method.to_uppercase(), route.path)).collect()
 }
 
+/// To regenerate the table, run `THALWEG_UPDATE_DOCS=1 cargo test --workspace rest_page`.
 #[test]
 fn the_page_lists_every_operation_and_no_other() {
     let path = in_crate("../docs/operations/rest.md");
     let page = fs::read_to_string(&path).unwrap();
-    let quoted = page.split('`').skip(1).step_by(2);
-    let is_operation = |text: &&str| {
-        text.split_once(" /")
-            .is_some_and(|(method, _)| ["GET", "PUT", "POST", "PATCH", "DELETE"].contains(&method))
+    let (head, _) = page.split_once(START).expect("the page has the table's head");
+    let rows: String = ROUTES.iter().map(row).collect();
+    let current = format!("{head}{START}{rows}");
+    if env::var_os("THALWEG_UPDATE_DOCS").is_some() {
+        fs::write(&path, current).unwrap();
+    } else {
+        assert!(page == current, "rest.md is out of date: set THALWEG_UPDATE_DOCS=1 and run this test");
+    }
+}
+
+fn row(route: &Route) -> String {
+    let description = match route.responder {
+        Responder::Handler(_) => route.summary.to_owned(),
+        Responder::Unsupported(why) => format!("Unsupported (501): {why}."),
     };
-    let listed: BTreeSet<String> = quoted.filter(is_operation).map(str::to_owned).collect();
-    let served = served();
-    let missing: Vec<_> = served.difference(&listed).collect();
-    let extra: Vec<_> = listed.difference(&served).collect();
-    assert!(
-        missing.is_empty() && extra.is_empty(),
-        "not in docs/operations/rest.md: {missing:#?}, not served: {extra:#?}"
-    );
+    format!("| `{} {}` | {description} |\n", route.method.to_uppercase(), route.path)
 }
 
 #[tokio::test]
