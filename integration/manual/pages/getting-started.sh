@@ -10,7 +10,7 @@ test "$(command -v thalweg)" = "$built/thalweg"
 sql "CREATE TABLE landing (order_id BIGINT, amount DECIMAL(10, 2), order_month STRING)
      WITH ('connector' = 'filesystem', 'path' = 'hdfs:///landing/orders', 'format' = 'csv');
      INSERT INTO landing VALUES (1, 1.50, '2026-01'), (2, 2.25, '2026-01');"
-inline 'make sql' <<<"SELECT 'typed';"
+inline 'thalweg sql' <<<"SELECT 'typed';"
 table typed
 run 'CREATE TABLE orders'
 table 2026-01,3.75

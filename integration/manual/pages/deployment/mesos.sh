@@ -15,7 +15,10 @@ for role in master taskmanager; do
   configure "containerized.$role.env.HADOOP_USER_NAME: $HADOOP_USER_NAME"
 done
 
-save 'CREATE TABLE greetings' first.sql
+write first.sql "CREATE TABLE greetings (word STRING)
+  WITH ('connector' = 'filesystem', 'path' = 'hdfs:///user/alice/greetings', 'format' = 'csv');
+INSERT INTO greetings VALUES ('hello'), ('mesos');
+SELECT * FROM greetings;"
 run 'thalweg run -t mesos'
 table hello mesos
 

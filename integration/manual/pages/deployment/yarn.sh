@@ -4,9 +4,10 @@ application() { printed 'application_[0-9_]+'; }
 
 # The page exports it itself.
 unset HADOOP_CONF_DIR
-save 'CREATE TABLE greetings' first.sql
-run 'thalweg doctor'
-prints 'ok +control port'
+write first.sql "CREATE TABLE greetings (word STRING)
+  WITH ('connector' = 'filesystem', 'path' = 'hdfs:///user/alice/greetings', 'format' = 'csv');
+INSERT INTO greetings VALUES ('hello'), ('yarn');
+SELECT * FROM greetings;"
 run 'yarn-session -q'
 prints 'default'
 run 'thalweg run -t yarn-application first.sql'

@@ -17,7 +17,6 @@ run '-o backup'
 thalweg schedule apply -f backup --group etl | grep -q '2 unchanged'
 run 'graph -f etl'
 prints '└─ report'
-skip '├─ revenue' 'a sketch of a larger night; the process tests compare real trees'
 
 save 'CREATE SCHEDULE totals' schedules.sql
 own thalweg sql -t remote -f schedules.sql
