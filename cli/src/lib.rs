@@ -106,5 +106,4 @@ struct TableApi;
 #[doc = include_str!("../../docs/programs/patterns.md")]
 #[doc = include_str!("../../docs/programs/pregel.md")]
 #[doc = include_str!("../../docs/programs/testing.md")]
-#[doc = include_str!("../../docs/programs/from-flink.md")]
 struct Programs;
