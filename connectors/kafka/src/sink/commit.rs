@@ -2,8 +2,8 @@
 //!
 //! Any process can commit a transaction by sending `EndTxn` with its transactional id, producer id and epoch.
 //! A commit may be repeated after a failover, when the id is already in use for a later transaction. The
-//! committer therefore describes the id first, and falls back to reading a sample record. See
-//! `docs/internals/decisions/0006-kafka-client.md`.
+//! committer therefore describes the id first, and falls back to reading the transaction's marker from the
+//! log (see `outcome`).
 
 use std::time::Duration;
 
