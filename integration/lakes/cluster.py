@@ -17,7 +17,10 @@ _ENDED = ("FINISHED", "FAILED", "CANCELED")
 
 
 class Cluster:
-    """A quorum of JobManagers, and workers with four slots each. Their logs and checkpoints are in `folder`."""
+    """A quorum of JobManagers, and workers with four slots each. Their logs and checkpoints are in `folder`.
+
+    An option whose value is None keeps its default.
+    """
 
     def __init__(
         self,
@@ -29,12 +32,15 @@ class Cluster:
     ) -> None:
         self.folder = folder
         self.jobmanager_options: Mapping[str, object] = {}
-        self._ports = _free_ports(jobmanagers)
+        self.jobmanager_flags: list[str] = []
+        self.binary = binary()
+        self.token: str | None = None
+        self.ports = _free_ports(jobmanagers)
         self._workers = workers
         self._environment = clean_environment({"XDG_STATE_HOME": str(folder), **(environment or {})})
-        self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        self.address = ",".join(f"127.0.0.1:{port}" for port in self._ports)
-        members = (f"{member}@127.0.0.1:{port}" for member, port in enumerate(self._ports, 1))
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.address = ",".join(f"127.0.0.1:{port}" for port in self.ports)
+        members = (f"{member}@127.0.0.1:{port}" for member, port in enumerate(self.ports, 1))
         self._options = {
             "high-availability.type": "raft",
             "high-availability.raft.members": ",".join(members),
@@ -51,26 +57,29 @@ class Cluster:
 
     def start(self) -> None:
         (self.folder / "checkpoints").mkdir(parents=True)
-        for member in range(1, len(self._ports) + 1):
-            self._start_jobmanager(member)
+        for member in range(1, len(self.ports) + 1):
+            self.start_jobmanager(member)
         for index in range(self._workers):
             self._start_worker(index)
         wait_until("the workers", lambda: self.rest("/overview")["taskmanagers"] == self._workers)
 
     def stop(self) -> None:
-        for name in list(self._processes):
-            self._kill(name)
+        for name in list(self.processes):
+            self.kill(name)
 
     def kill_worker(self, index: int = 0) -> None:
         """Kills a worker with SIGKILL, and starts another."""
-        self._kill(f"worker{index}")
+        self.kill(f"worker{index}")
         self._start_worker(index)
 
     def kill_leader(self) -> None:
         """Kills the leading JobManager with SIGKILL, and starts it again on its state."""
-        member, _ = wait_until("a leader", lambda: self._ask_leader("/overview", None))
-        self._kill(f"jobmanager{member}")
-        self._start_jobmanager(member)
+        member = self.leader()
+        self.kill(f"jobmanager{member}")
+        self.start_jobmanager(member)
+
+    def leader(self) -> int:
+        return wait_until("a leader", lambda: self._ask_leader("/overview", None))[0]
 
     def submit(self, script: str) -> str:
         """Has the leader plan and run a script with one job. Returns the job's id."""
@@ -107,10 +116,11 @@ class Cluster:
 
     def _ask_leader(self, path: str, data: bytes | None) -> tuple[int, Any] | None:
         """Returns the leader's member id and its response."""
-        for member, port in enumerate(self._ports, 1):
+        headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        for member, port in enumerate(self.ports, 1):
             connection = HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
             with contextlib.suppress(ConnectionError, HTTPException), contextlib.closing(connection):
-                connection.request("GET" if data is None else "POST", f"/v1{path}", data)
+                connection.request("GET" if data is None else "POST", f"/v1{path}", data, headers)
                 response = connection.getresponse()
                 if response.status < 300:
                     return member, json.load(response)
@@ -118,30 +128,30 @@ class Cluster:
                     raise AssertionError(f"{path}: {response.status} {response.read().decode()}")
         return None
 
-    def _start_jobmanager(self, member: int) -> None:
+    def start_jobmanager(self, member: int) -> None:
         name = f"jobmanager{member}"
         own = {
-            "rest.port": self._ports[member - 1],
+            "rest.port": self.ports[member - 1],
             "high-availability.raft.member": member,
             "high-availability.raft.dir": self.folder / name,
             **self.jobmanager_options,
         }
-        self._start(name, "jobmanager", own)
+        self._start(name, ["jobmanager", *self.jobmanager_flags], own)
 
     def _start_worker(self, index: int) -> None:
-        self._start(f"worker{index}", "worker", {})
+        self._start(f"worker{index}", ["worker"], {})
 
-    def _start(self, name: str, role: str, own: Mapping[str, object]) -> None:
-        flags = [f"-D{key}={value}" for key, value in {**self._options, **own}.items()]
+    def _start(self, name: str, arguments: list[str], own: Mapping[str, object]) -> None:
+        flags = [f"-D{key}={value}" for key, value in {**self._options, **own}.items() if value is not None]
         # The process ends with this one, even if this one is killed.
-        command = ["setpriv", "--pdeathsig", "KILL", binary(), role, *flags]
+        command = ["setpriv", "--pdeathsig", "KILL", self.binary, *arguments, *flags]
         with (self.folder / f"{name}.log").open("a") as log:
-            self._processes[name] = subprocess.Popen(
+            self.processes[name] = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self._environment
             )
 
-    def _kill(self, name: str) -> None:
-        process = self._processes.pop(name)
+    def kill(self, name: str) -> None:
+        process = self.processes.pop(name)
         process.kill()
         process.wait()
 

@@ -37,8 +37,11 @@ class Service:
         command = [self._scripts / "start.sh", self.folder, *self._arguments]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
 
-    def kill(self) -> None:
-        subprocess.run([self._scripts / "stop.sh", self.folder], check=True)
+    def kill(self, *roles: str) -> None:
+        subprocess.run([self._scripts / "stop.sh", self.folder, *roles], check=True)
+
+    def endpoint(self, name: str) -> str:
+        return dict(line.split("=", 1) for line in (self.folder / "endpoints").read_text().splitlines())[name]
 
     def restart(self) -> None:
         self.kill()
@@ -87,7 +90,7 @@ class Minio(Service):
 
     def __init__(self) -> None:
         super().__init__("minio", "minio")
-        self.url = (self.folder / "endpoints").read_text().strip().removeprefix("url=")
+        self.url = self.endpoint("url")
 
     def environment(self) -> dict[str, str]:
         """Returns the variables with which Thalweg reaches this server."""
@@ -107,7 +110,7 @@ class Minio(Service):
 class MySql(Service):
     def __init__(self) -> None:
         super().__init__("mysql", "mysql")
-        self.port = int((self.folder / "endpoints").read_text().rsplit(":", 1)[1])
+        self.port = int(self.endpoint("server").rsplit(":", 1)[1])
 
     def sql(self, statements: str) -> None:
         subprocess.run([self._scripts / "client.sh", self.folder, "-e", statements], check=True)

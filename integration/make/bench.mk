@@ -276,6 +276,16 @@ drill-lakes: bins peers ## Kills workers, leaders and catalogs KILLS=50 times un
 	cd integration/lakes && THALWEG="$(THALWEG)" THALWEG_KILLS=$(or $(KILLS),50) THALWEG_SEED=$(or $(SEED),$$RANDOM) \
 	  $(LAKES_PYTHON) -m unittest -v test_drill
 
+NIGHT = $(RUN) --command "$$(. integration/make/suites.sh && echo "$$site")" night
+
+.PHONY: drill-night
+drill-night: ## Runs two users' streams, schedules and queries on a Hadoop with Kerberos under 200 faults, for 90 minutes (ARGS=--help).
+	$(NIGHT) night.py $(if $(SEED),--seed $(SEED)) $(ARGS)
+
+.PHONY: drill-upgrade
+drill-upgrade: ## Upgrades a standing quorum with running jobs from the release FROM=03d0e91, which it builds first.
+	earlier=$$(integration/night/build_release.sh $(or $(FROM),03d0e91)) && $(NIGHT) upgrade.py "$$earlier"
+
 .PHONY: drill
 drill: bins ## Kills a worker at 20 random moments of running jobs (SEED=... repeats one).
 	$(BENCH) kill --scale 1 --kills 20 $(if $(SEED),--seed $(SEED))

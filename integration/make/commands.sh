@@ -83,7 +83,7 @@ mypy() {
     integration/gateway/bench.py
   # Tests need no annotations.
   MYPYPATH=integration/benchmarks/scripts:python "$python_tools/mypy" --strict --ignore-missing-imports --follow-imports silent \
-    --exclude /test_ --cache-dir "$python_tools/../cache" integration/lakes
+    --exclude /test_ --cache-dir "$python_tools/../cache" integration/lakes integration/night
   (cd python && "$python_tools/mypy" --cache-dir "$python_tools/../cache-package" thalweg tests ../examples/*.py \
     ../examples/functions ../user-code/functions/src/python ../integration/python_functions)
 }
@@ -212,6 +212,10 @@ gateway() (
 # The arguments are unittest's. Without any, it finds all tests.
 lakes() (
   cd integration/lakes && THALWEG=$thalweg PYTHONPATH=../../python "$python_tools/python" -B -m unittest "$@"
+)
+
+night() ( # PROGRAM [ARGUMENT...]
+  cd integration/night && THALWEG=$thalweg PYTHONPATH=../lakes "$python_tools/python" -B -u "$@"
 )
 
 packages() { integration/dist/quick.sh "$thalweg"; }

@@ -19,6 +19,7 @@ queries='integration/sql integration/tpch integration/nexmark'
 python='integration/requirements.txt'
 packages='bin conf deploy/standalone integration/dist'
 kerberos='krb5kdc kadmin.local kinit faketime'
+site="thalweg python-tools hadoop hive hive-metastore spark kafka mysql postgres curl openssl $kerberos"
 
 table="
 rustfmt          | lint     |  1 | check_format                   | |
@@ -77,6 +78,7 @@ web              | all      |  3 | web                            | thalweg web-
 onnx             | all      |  1 | onnx                           | thalweg onnx-tools | $engine integration/onnx
 gateway          | all      |  2 | gateway                        | thalweg gateway-tools javac mvn node openssl | $engine python/thalweg integration/gateway integration/services/gateway
 lakes            | all      | 12 | lakes                          | thalweg python-tools hive hive-metastore iceberg-rest spark minio mysql hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql examples/mysql_to_iceberg.sql
+night            | all      |  9 | night night.py --minutes 6 --faults 18 | $site | $engine deploy/yarn $python integration/night integration/lakes integration/services
 packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
 dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds
 cpu-check        | all      |  1 | integration/dist/old_cpu.sh    | | cli/cpu_check.c integration/dist
