@@ -20,7 +20,13 @@ use datafusion::{
 use super::{declared::Declared, distinct::distinct_values, finish, functions, min_max, tuple::PACKED_TUPLE};
 use crate::{
     canonical_floats::Canonical,
-    functions::{builtin::Builtin, canonical::canonical, collection, conversion::cast_expr, math, window},
+    functions::{
+        builtin::Builtin,
+        canonical::canonical,
+        collection,
+        conversion::{cast_expr, guarded_cast},
+        math, window,
+    },
 };
 
 /// An aggregate call, either in a group aggregation or with an `OVER` clause.
@@ -204,7 +210,11 @@ fn shift(call: &Call, value_type: &DataType, schema: &DFSchema) -> Result<Option
     let result = Expr::from(function.clone()).get_type(schema)?;
     let is_widened = function.params.args.len() == 3 && !value_type.is_null() && result != *value_type;
     if is_widened {
-        function.params.args[0] = cast_expr(function.params.args[0].clone(), value_type, &result)?;
+        let value = &function.params.args[0];
+        function.params.args[0] = match guarded_cast(value, value_type, &result) {
+            Some(guarded) => guarded,
+            None => cast_expr(value.clone(), value_type, &result)?,
+        };
     }
     let call = Call::Window(&function);
     if call.arguments()[1..].iter().any(varies) {

@@ -61,11 +61,14 @@ pub fn named_like(given: &DataType, model: &DataType) -> DataType {
     }
 }
 
-/// Casts a column to a common type. Fails if a string in it would lose digits as a number.
+/// Casts a column to a common type. Fails if a number in it does not fit, or a string would lose digits.
 pub fn converted_exactly(column: &ArrayRef, target: &DataType, call: &Call) -> Result<ArrayRef> {
-    let result = converted(column, target, call)?;
+    let strict = Session { zone: Zone::of_session(call.config), lenient: false };
+    let may_overflow = conversion::has_decimal(target) && column.data_type() != target;
+    let convert = if may_overflow { conversion::cast_or_fail } else { conversion::cast };
+    let result = convert(column, target, &strict)?;
     let exact = with_fractions(column.data_type(), target);
-    let lenient = Session { zone: Zone::of_session(call.config), lenient: true };
+    let lenient = Session { lenient: true, ..strict };
     if exact != *target
         && *conversion::cast(column, &exact, &lenient)? != *conversion::cast(&result, &exact, &lenient)?
     {

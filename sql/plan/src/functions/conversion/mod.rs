@@ -33,7 +33,7 @@ use super::{
 use crate::sql_type::SqlType;
 
 pub use super::exact::fits;
-pub(crate) use common_decimals::{CommonDecimals, guarded_cast};
+pub(crate) use common_decimals::{CommonDecimals, cast_or_fail, guarded_cast, has_decimal};
 pub use decimal::parse_decimal;
 pub use fit::{fit, pad};
 pub use from_text::{parse_date, parse_timestamp};
@@ -73,7 +73,7 @@ fn type_of(call: &Call) -> Result<ArrayRef> {
 /// `cast_to(value, CAST(NULL AS type))`: implements `CAST`, which fails if a value cannot be converted.
 /// With a third argument, it also fails if a decimal overflows.
 fn cast_to(call: &Call) -> Result<ArrayRef> {
-    let convert = if call.has(2) { common_decimals::cast_or_fail } else { cast };
+    let convert = if call.has(2) { cast_or_fail } else { cast };
     convert(
         &call.column(0)?,
         call.return_type,
