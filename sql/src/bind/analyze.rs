@@ -39,7 +39,7 @@ impl Binder<'_> {
         let plan = if legacy { plan } else { set_operations::rewrite(plan)? };
         let plan =
             if self.mode == RuntimeMode::Batch { grouping_sets::drop_empty_totals(plan)? } else { plan };
-        grouping_sets::rewrite(plan, self.state.config_options(), legacy)
+        grouping_sets::rewrite(plan, self.state.config_options(), legacy, !legacy && !self.has_legacy_plan())
     }
 
     /// Runs the analyzer's rules. Some types, such as that of a `CASE`, are only known after type coercion.

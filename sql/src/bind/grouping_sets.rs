@@ -15,7 +15,7 @@ use datafusion::{
     },
 };
 use thalweg_plan::{
-    functions::conversion::CastRewrite,
+    functions::{collection::sort_map_values, conversion::CastRewrite},
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -54,7 +54,12 @@ fn can_have_empty_total(aggregate: &Aggregate) -> bool {
 }
 
 /// Rewrites the grouping sets that have expressions as keys, or no keys at all.
-pub fn rewrite(plan: LogicalPlan, config: &ConfigOptions, legacy_state: bool) -> Result<LogicalPlan> {
+pub fn rewrite(
+    plan: LogicalPlan,
+    config: &ConfigOptions,
+    legacy_state: bool,
+    sorts_maps: bool,
+) -> Result<LogicalPlan> {
     let rewritten = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
         let [Expr::GroupingSet(set @ GroupingSet::GroupingSets(sets))] = &aggregate.group_expr[..] else {
@@ -64,7 +69,7 @@ pub fn rewrite(plan: LogicalPlan, config: &ConfigOptions, legacy_state: bool) ->
         if keys.is_empty() && !legacy_state {
             totals(aggregate, sets.len()).map(Transformed::yes)
         } else if keys.iter().any(|key| !matches!(key, Expr::Column(_))) {
-            with_computed_keys(aggregate, sets, &keys, config).map(Transformed::yes)
+            with_computed_keys(aggregate, sets, &keys, config, sorts_maps).map(Transformed::yes)
         } else {
             Ok(Transformed::no(node))
         }
@@ -93,6 +98,7 @@ fn with_computed_keys(
     sets: &[Vec<Expr>],
     keys: &[&Expr],
     config: &ConfigOptions,
+    sorts_maps: bool,
 ) -> Result<LogicalPlan> {
     let computed = keys.iter().filter(|key| !matches!(key, Expr::Column(_)));
     let computed: Vec<_> =
@@ -119,7 +125,13 @@ fn with_computed_keys(
     };
     let calls = aggregate.aggr_expr.iter().map(|call| call.clone().transform_up(read_keys).data());
     let sets = sets.iter().map(|set| set.iter().map(as_column).collect()).collect();
-    let added = computed.iter().map(|(key, name)| Expr::clone(key).alias(name));
+    let added = computed.iter().map(|(key, name)| {
+        let mut value = Expr::clone(key);
+        if sorts_maps {
+            sort_map_values([&mut value], aggregate.input.schema());
+        }
+        value.alias(name)
+    });
     let rows = LogicalPlanBuilder::new_from_arc(Arc::clone(&aggregate.input))
         .project(columns_of(aggregate.input.schema()).chain(added))?
         .aggregate(

@@ -49,7 +49,11 @@ fn sort_operator_keys(node: &mut LogicalPlan, schema: &DFSchema) -> Result<bool>
             Ok(sort_columns(&mut join.left, &|_| true)? | sort_columns(&mut join.right, &|_| true)?)
         }
         LogicalPlan::Join(join) => {
-            Ok(sort_values(join.on.iter_mut().flat_map(|(left, right)| [left, right]), schema))
+            Ok(sort_map_values(join.on.iter_mut().flat_map(|(left, right)| [left, right]), schema))
+        }
+        LogicalPlan::RecursiveQuery(query) if query.is_distinct => {
+            Ok(sort_columns(&mut query.static_term, &|_| true)?
+                | sort_columns(&mut query.recursive_term, &|_| true)?)
         }
         LogicalPlan::Aggregate(aggregate) => {
             // Columns are sorted in the input, because `GROUPING` finds its key by the expression.
@@ -73,20 +77,23 @@ fn sort_operator_keys(node: &mut LogicalPlan, schema: &DFSchema) -> Result<bool>
 
 fn sort_operands(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
     Ok(match expr {
-        Expr::AggregateFunction(call) => call.params.distinct && sort_values(&mut call.params.args, schema),
+        Expr::AggregateFunction(call) => {
+            call.params.distinct && sort_map_values(&mut call.params.args, schema)
+        }
         Expr::WindowFunction(call) => {
-            let is_changed = call.params.distinct && sort_values(&mut call.params.args, schema);
-            sort_values(&mut call.params.partition_by, schema) || is_changed
+            let is_changed = call.params.distinct && sort_map_values(&mut call.params.args, schema);
+            sort_map_values(&mut call.params.partition_by, schema) || is_changed
         }
         Expr::InSubquery(InSubquery { expr, subquery, .. })
         | Expr::SetComparison(SetComparison { expr, subquery, .. }) => {
-            sort_values([&mut **expr], schema) | sort_columns(&mut subquery.subquery, &|_| true)?
+            sort_map_values([&mut **expr], schema) | sort_columns(&mut subquery.subquery, &|_| true)?
         }
         _ => false,
     })
 }
 
-fn sort_values<'a>(values: impl IntoIterator<Item = &'a mut Expr>, schema: &DFSchema) -> bool {
+/// Sorts the maps within these values. Returns whether there are any.
+pub fn sort_map_values<'a>(values: impl IntoIterator<Item = &'a mut Expr>, schema: &DFSchema) -> bool {
     let mut is_changed = false;
     for value in values.into_iter().filter(|value| is_map(value, schema)) {
         wrap(value, sort_maps());

@@ -32,7 +32,7 @@ use typing::{
 pub use choice::by_position;
 pub use common_type::common_type;
 pub use keys::Comparable;
-pub use map_keys::sort_map_keys;
+pub use map_keys::{sort_map_keys, sort_map_values};
 pub(crate) use planner::NestedSyntax;
 pub use rewrite::{MapEquality, NestedRewrite};
 pub use row::{field_of, with_names_of};
