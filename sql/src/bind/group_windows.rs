@@ -129,8 +129,13 @@ fn select(
 }
 
 fn calls(key: &Expr, is_volatile: IsVolatile<'_>) -> bool {
+    // By now, the name of a user's function is quoted.
+    let is_volatile_call = |call: &Function| match &call.name.0[..] {
+        [part] => part.as_ident().is_some_and(|ident| is_volatile(&ident.value)),
+        _ => false,
+    };
     let search = walk::expressions(key, |expr| match expr {
-        Expr::Function(call) if simple_name(call).is_some_and(is_volatile) => ControlFlow::Break(()),
+        Expr::Function(call) if is_volatile_call(call) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });
     search.is_break()
