@@ -218,6 +218,8 @@ fn a_lasting_table_of_files_may_declare_some_columns() {
         let fill = |p: u32| format!("INSERT OVERWRITE t PARTITION (p = {p}) SELECT i FROM t WHERE p = 1");
         sql(&site, &format!("{wide} {catalog} CREATE TABLE t (i INT, p INT) {rest} {}", fill(2)));
         assert!(warns(&site, &format!("{catalog} {}", fill(1)), "erases its values"));
+        let of_session = format!("{wide} CREATE TABLE t (i INT, p INT) {rest} {}", fill(1));
+        assert!(warns(&site, &of_session, "erases its values"));
         sql(&site, &wide);
         let dropped =
             format!("{catalog} ALTER TABLE t ADD note STRING; ALTER TABLE t DROP note; {}", fill(1));

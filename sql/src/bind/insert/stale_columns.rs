@@ -86,7 +86,7 @@ impl Binder<'_> {
             "delta" | "iceberg" if is_read || is_lasting => is_lasting || target.partition_keys.is_empty(),
             "filesystem" if table.warehouse_folder().is_some() => return None,
             "filesystem" if is_marked(INFERRED_COLUMNS) && (is_read || is_lasting) => true,
-            "filesystem" if is_lasting && (is_read || has_stored_schema(target)) => false,
+            "filesystem" if is_read || is_lasting && has_stored_schema(target) => false,
             // With a key, an overwrite updates the rows that stay.
             "jdbc" if is_lasting && is_marked(INFERRED_BASE) && target.primary_key.is_empty() => true,
             _ => return None,
