@@ -15,6 +15,7 @@ use arrow::{
     datatypes::{Int64Type, SchemaRef},
 };
 use datafusion::{
+    common::plan_err,
     error::{DataFusionError, Result},
     execution::memory_pool::MemoryReservation,
     physical_expr::{PhysicalExpr, expressions::Column},
@@ -36,7 +37,7 @@ use crate::{
         traits::{Next, Operator},
     },
     state::{
-        Restored, Snapshot, check_schema, encode_value,
+        Restored, Snapshot, check_schema, decode_value, encode_value,
         local_disk::LocalDisk,
         progress::Progress,
         sorted_runs::{Order, SortedRuns},
@@ -60,6 +61,8 @@ pub struct WindowAggregate {
     /// The earliest end of a non-empty window that has not fired.
     pub(super) next_end_ms: i64,
     progress: Progress,
+    /// The highest `fired_ms` among the restored subtasks.
+    ahead_ms: i64,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
     /// Spilled partial aggregates. A spilled pane keeps an entry in `panes`, which may be empty.
@@ -95,6 +98,7 @@ impl WindowAggregate {
             panes: BTreeMap::new(),
             next_end_ms: i64::MAX,
             progress: Progress::default(),
+            ahead_ms: i64::MIN,
             key_groups,
             memory,
             spilled: None,
@@ -224,6 +228,23 @@ impl WindowAggregate {
         self.sliding.take_if(|sliding| !sliding.serves(self.next_end_ms));
     }
 
+    /// A subtask that was ahead has kept a pane for later windows. With the progress of a slower one, its earlier
+    /// windows would fire again, from that pane alone.
+    fn check_restored_panes(&self) -> Result<()> {
+        let fired_ms = self.progress.fired_ms;
+        let would_repeat = |start: &i64| {
+            self.windows.window_end_after(*start, fired_ms).is_some_and(|end| end <= self.ahead_ms)
+                && self.windows.window_end_after(*start, self.ahead_ms).is_some()
+        };
+        if self.ahead_ms > fired_ms && self.panes.keys().any(would_repeat) {
+            return plan_err!(
+                "at this checkpoint, idle inputs have left the subtasks of a window aggregate at different windows, \
+                 so another parallelism would emit some twice: restore it at its own parallelism, and rescale later"
+            );
+        }
+        Ok(())
+    }
+
     fn find_next_end(&mut self) {
         let open = |start: &i64| self.windows.window_end_after(*start, self.progress.fired_ms);
         self.next_end_ms = self.panes.keys().find_map(open).unwrap_or(i64::MAX);
@@ -321,6 +342,9 @@ impl Operator for WindowAggregate {
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
+        for value in &restored.values {
+            self.ahead_ms = self.ahead_ms.max(decode_value::<Progress>(value)?.fired_ms);
+        }
         for chunk in restored.chunks {
             let pane_starts =
                 check_schema(&chunk.rows, self.kernel.state_schema())?.column(self.kernel.pane_column());
@@ -341,6 +365,7 @@ impl Operator for WindowAggregate {
                 pane.push(chunk);
             }
         }
+        self.check_restored_panes()?;
         self.find_next_end();
         self.reserve_or_spill()
     }

@@ -29,7 +29,7 @@ use crate::{
         testing::{Any, Input, KEY_GROUPS, run, run_restored},
         traits::{Element, Next, Operator, Side},
     },
-    state::{key_group::key_groups, local_disk::LocalDisk},
+    state::{Restored, key_group::key_groups, local_disk::LocalDisk},
     watermark::Watermark,
 };
 
@@ -144,6 +144,26 @@ fn a_window_fires_when_the_watermark_reaches_its_last_millisecond() {
     assert!(run.watermark(Watermark(8)).is_empty());
     assert_eq!(run.watermark(Watermark(9)), BTreeMap::from([((10, 1), 11)]));
     assert_eq!(run.watermark(Watermark::END), BTreeMap::from([((20, 1), 7)]));
+}
+
+#[test]
+fn subtasks_are_not_merged_if_a_window_would_fire_twice() {
+    let merge = |panes: Panes, watermarks: [i64; 2]| {
+        let mut restored = Restored::default();
+        for (key, watermark) in (0..).zip(watermarks) {
+            let mut run = Run(vec![windows(panes, Some(2))]);
+            run.rows(&[(key, 1, 3), (key, 2, 7)]);
+            run.watermark(Watermark(watermark));
+            let snapshot = run.0[0].snapshot().unwrap();
+            restored.chunks.extend(snapshot.chunks);
+            restored.values.extend(snapshot.value);
+        }
+        windows(panes, Some(2)).restore(restored)
+    };
+    let error = merge(hop(5, 10), [9, 5]).unwrap_err().to_string();
+    assert!(error.contains("would emit some twice"), "{error}");
+    merge(hop(5, 10), [8, 5]).unwrap();
+    merge(Panes { shape: WindowShape::Tumble { size_ms: 5 }, offset_ms: 0 }, [9, 0]).unwrap();
 }
 
 #[test]
