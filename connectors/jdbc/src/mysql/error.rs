@@ -41,6 +41,8 @@ impl From<Error> for DriverError {
                     _ => permanent(error.to_string()),
                 }
             }
+            // For a server that has died, rustls has a message of its own, with a link to its manual.
+            Error::Io(IoError::Io(error)) if error.to_string().contains("close_notify") => closed(),
             Error::Io(IoError::Io(error)) => Self::new(ErrorKind::Transient, error.to_string()),
             Error::Io(IoError::Tls(error)) => permanent(format!("TLS cannot be set up: {error}")),
             Error::Driver(ClientError::ConnectionClosed | ClientError::PacketOutOfOrder) => closed(),
