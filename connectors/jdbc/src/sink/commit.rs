@@ -217,17 +217,27 @@ impl<'a> Commit<'a> {
     /// Fails unless `staged`, whose marker is gone at the end of its job, was committed before. `tables` are the
     /// sink's staging tables.
     async fn require_committed(&self, staged: &Staged, tables: &[String]) -> Result<()> {
-        let (connection, failed) = (&*self.connection, self.options.failed(ACTION));
+        let connection = &*self.connection;
+        let failed = self.options.failed(ACTION);
         // One transaction deletes all markers, so any marker that was left rules out an earlier commit.
         let may_be_repeated = self.staged.is_empty();
-        let is_committed = (may_be_repeated && staged.is_of_earlier_release())
-            || tables.contains(&staged.committed_name())
+        let is_committed = tables.contains(&staged.committed_name())
             || (tables.contains(&staged.table)
                 && has_part(connection, &staged.table, -staged.marker).await.map_err(failed)?)
             || commit_log::contains(connection, self.relation.dialect, staged).await.map_err(failed)?;
         match (is_committed, may_be_repeated) {
             (true, _) => Ok(()),
             (false, false) => Err(rows_lost(staged, &self.relation)),
+            // Earlier releases left no trace of a commit, so a refusal would hit their upgrade.
+            (false, true) if staged.is_of_earlier_release() => {
+                self.options.loss.possible(format!(
+                    "assuming that an earlier release has committed the rows of staging table `{}`, which are \
+                     gone; check whether {} has them",
+                    staged.table,
+                    self.relation.described()
+                ));
+                Ok(())
+            }
             (false, true) => Err(Error::Invalid(format!(
                 "staging table `{}` was dropped or has lost rows during the commit; check whether {} has the \
                  changes, and if not, run the statement again",
