@@ -1,0 +1,2 @@
+run 'thalweg list'
+prints FINISHED
