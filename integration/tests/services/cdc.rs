@@ -64,7 +64,9 @@ impl Server {
             Kind::MySql => {
                 Box::new(MySql::start(Product::MySql, &["binlog-transaction-compression=ON"]).unwrap())
             }
-            Kind::MySqlWithoutGtids => Box::new(MySql::start(Product::MySql, &["gtid-mode=OFF"]).unwrap()),
+            Kind::MySqlWithoutGtids => Box::new(
+                MySql::start(Product::MySql, &["gtid-mode=OFF", "enforce-gtid-consistency=OFF"]).unwrap(),
+            ),
             Kind::MariaDb => Box::new(MySql::start(Product::MariaDb, &["binlog-format=ROW"]).unwrap()),
         };
         Self { kind, database }
