@@ -61,8 +61,8 @@ def examples() -> Iterator[Script]:
         # Their functions need files, or are not in Flink. java_test.py compares those in Java.
         if page.name in ("user-functions.md", "java-functions.md"):
             continue
-        # This Flink has no Iceberg catalog, and the page's warehouse is not in the temporary directory.
-        if page.name == "external-catalogs.md":
+        # This Flink has no Iceberg catalog, and their warehouses are not in the temporary directory.
+        if page.name in ("external-catalogs.md", "sync-database.md"):
             continue
         # This Flink has no Hive dialect.
         if page.name in ("hiveql.md", "workflows.md"):
