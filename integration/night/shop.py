@@ -66,7 +66,7 @@ class Shop(Workload):
 
     def check(self) -> list[str]:
         runs = self._site.cluster.rest("/schedules/compact/runs")["runs"]
-        if not any(run["status"] == "SUCCEEDED" for run in runs):
+        if not any(run["status"] == "FINISHED" for run in runs):
             raise AssertionError(f"no compaction has succeeded: {runs[:3]}")
         spark = self._site.spark
         return [

@@ -12,7 +12,7 @@ from hadoop_site import CHECKPOINTS, Site
 PERIODS = 6
 # A figure has levelled off if its peak in the last period is within this factor and this number of the one before.
 GROWTH_MAX = 1.1
-SLACK = 16
+SLACK = 4
 
 
 class Usage:
