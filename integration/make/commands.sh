@@ -215,7 +215,7 @@ lakes() (
 )
 
 night() ( # PROGRAM [ARGUMENT...]
-  cd integration/night && THALWEG=$thalweg PYTHONPATH=../lakes "$python_tools/python" -B -u "$@"
+  cd integration/night && THALWEG=$thalweg PYTHONPATH=../lakes:../../python "$python_tools/python" -B -u "$@"
 )
 
 packages() { integration/dist/quick.sh "$thalweg"; }
