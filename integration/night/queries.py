@@ -1,7 +1,6 @@
 """Queries by Flight SQL. One may fail during a fault, but no answer may be wrong."""
 
 import itertools
-import json
 from collections import Counter
 
 from adbc_driver_flightsql import dbapi
@@ -35,7 +34,6 @@ class Queries(Workload):
             self._ask()
         if errors := self._errors - before:
             raise AssertionError(f"queries fail without a fault: {list(errors)}")
-        (self._site.folder / "query-errors.json").write_text(json.dumps(self._errors, indent=1))
         return [
             f"Flight SQL: {self._answers:,} right answers, and {self._errors.total()} errors during faults"
         ]

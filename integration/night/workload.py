@@ -12,7 +12,7 @@ import duckdb
 from hadoop_site import Site
 from waiting import wait_until
 
-Rows = Iterable[Sequence[object]]
+Rows = Sequence[Sequence[object]]
 
 
 class Workload(ABC):
@@ -75,7 +75,7 @@ class Input:
         self.path = path
         self._columns = columns
 
-    def add(self, rows: Rows) -> None:
+    def add(self, rows: Iterable[Sequence[object]]) -> None:
         with self.path.open("a") as file:
             csv.writer(file, lineterminator="\n").writerows(rows)
 
@@ -96,10 +96,11 @@ def difference(found: Rows, expected: Rows) -> str:
 
 
 def compare(table: str, found: Rows, expected: Rows) -> str:
-    count = len(list(expected))
-    if problem := difference(found, expected) if count else "no rows are expected":
+    if not expected:
+        raise AssertionError(f"{table}: no rows are expected")
+    if problem := difference(found, expected):
         raise AssertionError(f"{table}: {problem}")
-    return f"{table}: {count:,} rows as in DuckDB"
+    return f"{table}: {len(expected):,} rows as in DuckDB"
 
 
 def wait_for_rows(table: str, read: Callable[[], Rows], expected: Rows) -> None:
