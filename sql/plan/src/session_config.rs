@@ -74,10 +74,10 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
     analyzer_rules.push(Arc::new(functions::user::UserCalls { is_legacy }));
     analyzer_rules.push(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
+    if functions::operators::OverflowChecks::apply_to(options) {
+        analyzer_rules.push(Arc::new(functions::operators::OverflowChecks));
+    }
     if !is_legacy {
-        if options.get(&options::CHECKED_INTEGERS).unwrap_or_default() {
-            analyzer_rules.push(Arc::new(functions::operators::OverflowChecks));
-        }
         analyzer_rules.push(Arc::new(rules::FallibleOperands));
     }
     let builder = SessionStateBuilder::new()

@@ -18,7 +18,7 @@ use datafusion::{
 use thalweg_graph::RuntimeMode;
 use thalweg_plan::{
     exec::codec,
-    functions::temporal::for_each_batch,
+    functions::{operators::OverflowChecks, temporal::for_each_batch},
     match_recognize::{MatchRecognizeNode, MatchRecognizeSpec},
     rules::logical_rules,
     tree::Tree as _,
@@ -64,6 +64,7 @@ fn encode(expr: &Expr, schema: &DFSchemaRef, state: &SessionState, mode: Runtime
         LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, schema: Arc::clone(schema) });
     let plan =
         LogicalPlan::Projection(Projection::try_new(vec![expr.data()?.alias("value")], Arc::new(rows))?);
+    let plan = if OverflowChecks::is_on(state) { OverflowChecks::add_to(plan)? } else { plan };
     let rules = logical_rules().into_iter().filter(|rule| RULES.contains(&rule.name())).collect();
     let Some(expr) = Optimizer::with_rules(rules).optimize(plan, state, |_, _| {})?.expressions().pop()
     else {

@@ -16,6 +16,7 @@ use datafusion::{
 use thalweg_cep::recognize::{Guard, Input, Matcher, Query};
 use thalweg_plan::{
     exec::codec,
+    functions::operators::OverflowChecks,
     match_recognize::{MatchRecognizeSpec, operand_schema, time_type},
 };
 
@@ -78,6 +79,10 @@ impl Recognizer {
             columns: &types,
             time: time.as_ref().unwrap_or(&DataType::Int64),
             within: clause.within_ms.map(|ms| ms.saturating_mul(ticks_per_ms)),
+            checks_sums: context
+                .session_config()
+                .get_extension()
+                .is_some_and(|it| OverflowChecks::apply_to(&it)),
             guard: guard(context),
         });
         let missing_time = if clause.order[0].1 { i64::MIN } else { i64::MAX };

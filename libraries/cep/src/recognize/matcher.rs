@@ -44,6 +44,8 @@ pub struct Query<'a> {
     pub time: &'a DataType,
     /// A match's last row must come less than this after its first, in the unit of the times.
     pub within: Option<i64>,
+    /// Whether a sum of integers fails on overflow.
+    pub checks_sums: bool,
     pub guard: Guard,
 }
 
@@ -79,9 +81,13 @@ enum Future {
 impl Matcher {
     /// Creates a matcher.
     pub fn new(
-        Query { definition, conditions, keys, columns, time, within, guard }: Query<'_>,
+        Query { definition, conditions, keys, columns, time, within, checks_sums, guard }: Query<'_>,
     ) -> Result<Self> {
-        let layout_of = |references| Layout::new(references, columns, time, &definition.variables);
+        let layout_of = |references| -> Result<Layout> {
+            let mut layout = Layout::new(references, columns, time, &definition.variables)?;
+            layout.checks_sums = checks_sums;
+            Ok(layout)
+        };
         let layout = layout_of(&definition.operands)?;
         let is_independent = layout.registers == 0 && !definition.operands.contains(&Reference::MatchNumber);
         let (pattern, possessive) = match definition.follows_flink {

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 
 use arrow::datatypes::DataType;
-use thalweg_library::Result;
+use thalweg_library::{Error, Result};
 
 use super::{
     blocks::BlockStatistics,
@@ -20,6 +20,7 @@ use crate::pattern::Variable;
 pub const DECIMAL_LIMIT: u128 = 10_u128.pow(38);
 
 /// The registers of some references. All start as zero.
+#[derive(Default)]
 pub struct Layout {
     trackers: Vec<(Variables, Tracker, usize)>,
     /// Each reference, with its first register and its type.
@@ -27,6 +28,8 @@ pub struct Layout {
     pub registers: usize,
     columns: Vec<DataType>,
     pub names: Vec<String>,
+    /// Whether a sum of integers fails on overflow.
+    pub checks_sums: bool,
 }
 
 /// What some registers keep of the rows of some variables. A row is stored by [`pack`].
@@ -86,8 +89,7 @@ impl Layout {
         time: &DataType,
         names: &[String],
     ) -> Result<Self> {
-        let (columns, names) = (columns.to_vec(), names.to_vec());
-        let mut layout = Self { trackers: Vec::new(), references: Vec::new(), registers: 0, columns, names };
+        let mut layout = Self { columns: columns.to_vec(), names: names.to_vec(), ..Self::default() };
         for reference in references {
             let first =
                 tracker_of(reference).map_or(0, |(variables, tracker)| layout.add(variables, tracker));
@@ -191,6 +193,9 @@ impl Layout {
                 [error, ..] if error < 0 => Argument::of(reference, column).of_packed(at.rows, -error),
                 [count, ..] if function == Aggregate::Count => Ok(Value::Integer(count.into())),
                 [0, ..] => Ok(Value::Null),
+                ref own if self.checks_sums && function == Aggregate::Sum && data_type.is_integer() => {
+                    checked_sum(sum_of(own), data_type)
+                }
                 ref own => Ok(total(own, function == Aggregate::Average, &self.columns[column], data_type)),
             },
             Reference::MatchNumber => Ok(Value::Integer(at.match_number.into())),
@@ -274,6 +279,16 @@ fn add(own: &mut [i64], value: Value<'_>) {
         Value::Float(value) => own[1] = (f64::from_bits(own[1] as u64) + value).to_bits() as i64,
         _ => {}
     }
+}
+
+fn checked_sum(sum: i128, result: &DataType) -> Result<Value<'static>> {
+    if wrapped(sum, 8 * width_of(result) as u32) != sum {
+        return Err(Error::Invalid(format!(
+            "integer overflow: the sum {sum} of a match does not fit its type; cast the operand to \
+             DECIMAL(38, 0), or set `table.exec.checked-integers` to `false` to let integers wrap around"
+        )));
+    }
+    Ok(Value::Integer(sum))
 }
 
 /// Returns a sum or an average by the rules of SQL's other aggregates: integers wrap around and are truncated,

@@ -243,6 +243,7 @@ impl Case {
             columns,
             time,
             within,
+            checks_sums: false,
             guard: Box::new(|_| Ok(())),
         })
     }

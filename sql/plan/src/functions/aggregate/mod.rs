@@ -53,7 +53,7 @@ pub use lower::LowerAggregates;
 pub(super) use lower::lower_calls;
 pub use moving_multiset::moving_multiset;
 pub use moving_percentile::moving_percentile;
-pub use of_match::{MATCH_AGGREGATE, MatchAggregate, match_aggregate};
+pub use of_match::{MATCH_AGGREGATE, MatchAggregate, is_match_sum, match_aggregate};
 pub use percentile_search::PercentileSearch;
 pub use percentiles::{PERCENTILES, PICKED_PERCENTILE, percentiles};
 pub use quartiles::QUARTILES;

@@ -16,7 +16,7 @@ use datafusion::{
     logical_expr::{
         AggregateUDF, ColumnarValue, Expr, ExprSchemable as _, ReturnFieldArgs,
         execution_props::ExecutionProps,
-        expr::{AggregateFunction, NullTreatment},
+        expr::{AggregateFunction, NullTreatment, ScalarFunction},
         ident, lit,
         physical_planning_context::PhysicalPlanningContext,
         simplify::SimplifyContext,
@@ -65,6 +65,13 @@ pub fn match_aggregate() -> Builtin {
     Builtin::internal(MATCH_AGGREGATE, aggregate)
         .takes_many(&[Kind::Text, Kind::Integer, Kind::Any])
         .returns_field(return_type)
+}
+
+/// Returns whether the call is a `SUM`, whose values are then its third argument.
+pub fn is_match_sum(call: &ScalarFunction) -> bool {
+    let json = call.args.first().and_then(|json| json.as_literal()?.try_as_str()?);
+    call.name() == MATCH_AGGREGATE
+        && MatchAggregate::parse(json, call.args.len()).is_ok_and(|aggregate| aggregate.name == "sum")
 }
 
 fn return_type(call: &ReturnFieldArgs) -> Result<DataType> {

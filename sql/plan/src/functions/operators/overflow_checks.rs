@@ -10,23 +10,37 @@ use datafusion::{
     },
     optimizer::AnalyzerRule,
 };
+use thalweg_graph::{Options, job_graph::has_legacy_plan, options::CHECKED_INTEGERS};
 
 use super::{
     checked_integers::{CheckedOperation, WIDE, may_wrap},
+    comparison_casts::element,
     floats::type_of,
     integer_chains,
 };
 use crate::{
     bare_expr::unaliased,
-    functions::{aggregate::lower_calls, builtin::Builtin, conversion::cast_parts},
+    functions::{
+        aggregate::{is_match_sum, lower_calls},
+        builtin::Builtin,
+        conversion::cast_parts,
+    },
     tree::{LogicalTree as _, Tree as _},
 };
+
+/// Holds every integer, and has a sum that does not overflow.
+const SUMMAND: DataType = DataType::Decimal128(19, 0);
 
 /// Must run after `LowerAggregates`. By then, a negation is `0 - x`, and a sum of INT is a cast of a BIGINT.
 #[derive(Debug)]
 pub struct OverflowChecks;
 
 impl OverflowChecks {
+    /// Returns whether a job with these options checks its integers.
+    pub fn apply_to(options: &Options) -> bool {
+        options.get(&CHECKED_INTEGERS).unwrap_or_default() && !has_legacy_plan(options)
+    }
+
     /// Returns whether the session's analyzer has this rule.
     pub fn is_on(state: &SessionState) -> bool {
         state.analyzer().rules.iter().any(|rule| rule.name() == OverflowChecks.name())
@@ -102,6 +116,14 @@ fn check(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             }
             (CheckedOperation::Abs, call.args)
         }
+        Expr::ScalarFunction(mut call)
+            if is_match_sum(&call) && element(&type_of(&call.args[2], schema)).is_signed_integer() =>
+        {
+            let values = type_of(&call.args[2], schema);
+            let wide = if values.is_nested() { DataType::new_list(SUMMAND, true) } else { SUMMAND };
+            call.args[2] = cast(call.args[2].clone(), wide);
+            return checked_cast(Expr::ScalarFunction(call), element(&values), false).map(Transformed::yes);
+        }
         other => return Ok(Transformed::no(other)),
     };
     Ok(Transformed::yes(operation.function(false).into_udf().call(arguments)))
@@ -121,7 +143,7 @@ fn checked_sum(call: &Expr, _: &[Expr], input: &LogicalPlan) -> Result<Option<Ex
     if !is_bigint(value) || matches!(&*value, Expr::Cast(widened) if !is_bigint(&widened.expr)) {
         return Ok(None);
     }
-    *value = cast(value.clone(), DataType::Decimal128(19, 0));
+    *value = cast(value.clone(), SUMMAND);
     checked_cast(sum, &DataType::Int64, false).map(Some)
 }
 
