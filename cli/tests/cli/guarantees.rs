@@ -47,7 +47,7 @@ fn a_lost_value_stops_the_job_or_warns_its_client() {
                 "a parameter of",
             ),
             (
-                "SELECT CAST(n AS STRING) || '.0000000000000000001' = n FROM numbers",
+                "SELECT CAST(n AS STRING) || '.0000000000000000001' = CAST(n AS DECIMAL(38, 18)) FROM numbers",
                 0,
                 "rounded to 18 digits",
             ),

@@ -1,4 +1,4 @@
-//! Fails a query if the common DECIMAL type of a `CASE`, a `UNION`, a collection or the like is too small for a value.
+//! Fails a query if a value does not fit the common DECIMAL type of a `CASE`, a `UNION` or the like.
 //!
 //! A `CAST` gives NULL for such a value, but the user has not written these casts.
 
@@ -42,7 +42,7 @@ impl AnalyzerRule for CommonDecimals {
         let guarded = plan.rewrite_plans_up(|plan| {
             let schema = merge_schema(&plan.inputs());
             let names = NamePreserver::new(&plan);
-            let has_rows = matches!(&plan, LogicalPlan::Values(values) if values.values.len() > 1);
+            let is_values = matches!(&plan, LogicalPlan::Values(values) if values.values.len() > 1);
             // The inputs of a `UNION` have their casts in a projection.
             let is_projection = matches!(plan, LogicalPlan::Projection(_));
             plan.rewrite_expressions(|expr| {
@@ -54,7 +54,7 @@ impl AnalyzerRule for CommonDecimals {
                 let expr =
                     if is_projection { expr.transform_data(|expr| guard(expr, &schema))? } else { expr };
                 let expr =
-                    if has_rows { expr.transform_data(|cell| guard_cell(cell, &schema))? } else { expr };
+                    if is_values { expr.transform_data(|cell| guard_cell(cell, &schema))? } else { expr };
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });
@@ -86,8 +86,8 @@ fn guard(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     Ok(Transformed::no(expr))
 }
 
-/// The casts of `VALUES` are added before the analyzer runs, so they look like written ones. They can overflow only
-/// at the highest precision.
+/// The casts of `VALUES` are added before the analyzer runs. They can overflow only at the highest precision, where
+/// `syntax::unify_values` has hidden the written ones.
 fn guard_cell(cell: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     if let Expr::Alias(_) = cell {
         return cell.map_children(|value| guard_cell(value, schema));

@@ -7,8 +7,18 @@ use crate::functions::exact::{POWERS_OF_TEN, fits, multiply};
 pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     match parse_short(text, scale) {
         Some(value) => fits(value, precision).then_some(value),
-        None => parse_any(text, precision, scale),
+        None => parse_any(text, precision, scale, half_up),
     }
+}
+
+/// Parses a decimal that has more digits than `scale`, and makes the last one odd. The result is on the same side
+/// of every number with a smaller scale as the text is.
+pub fn parse_decimal_to_odd(text: &str, precision: u8, scale: i8) -> Option<i128> {
+    parse_any(text, precision, scale, |kept, _| kept | 1)
+}
+
+fn half_up(kept: i128, next_digit: i128) -> i128 {
+    kept.saturating_add((next_digit >= 5).into())
 }
 
 /// Parses the usual form, such as `-12.5`, if it fits 64 bits and needs no rounding.
@@ -28,7 +38,7 @@ fn parse_short(text: &str, scale: i8) -> Option<i128> {
     multiply(value.into(), *POWERS_OF_TEN.get(missing)?).filter(|_| !digits.is_empty())
 }
 
-fn parse_any(text: &str, precision: u8, scale: i8) -> Option<i128> {
+fn parse_any(text: &str, precision: u8, scale: i8, round: fn(i128, i128) -> i128) -> Option<i128> {
     let text = text.trim();
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
@@ -46,13 +56,13 @@ fn parse_any(text: &str, precision: u8, scale: i8) -> Option<i128> {
     let kept = i64::try_from(whole.len()).ok()? + i64::from(exponent) + i64::from(scale);
     let mut value: i128 = 0;
     let mut seen = 0;
-    let mut round_up = false;
+    let mut next_digit = 0;
     for digit in whole.bytes().chain(fraction.bytes()) {
         let digit = i128::from(char::from(digit).to_digit(10)?);
         if seen < kept {
             value = value.checked_mul(10)?.checked_add(digit)?;
         } else if seen == kept {
-            round_up = digit >= 5;
+            next_digit = digit;
         }
         seen += 1;
     }
@@ -60,7 +70,7 @@ fn parse_any(text: &str, precision: u8, scale: i8) -> Option<i128> {
     if value != 0 {
         value = value.checked_mul(10_i128.checked_pow(missing)?)?;
     }
-    value += i128::from(round_up);
+    let value = round(value, next_digit);
     fits(value, precision).then_some(if negative { -value } else { value })
 }
 
@@ -73,7 +83,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_short_way_agrees(text in "-?[0-9]{0,12}\\.?[0-9.]{0,7}", precision in 1_u8..=38, scale in 0_i8..30) {
-            prop_assert_eq!(parse_decimal(&text, precision, scale), parse_any(&text, precision, scale));
+            prop_assert_eq!(parse_decimal(&text, precision, scale), parse_any(&text, precision, scale, half_up));
         }
     }
 

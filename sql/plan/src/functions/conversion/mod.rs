@@ -34,7 +34,7 @@ use crate::sql_type::SqlType;
 
 pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, cast_or_fail, guarded_cast, has_decimal};
-pub use decimal::parse_decimal;
+pub use decimal::{parse_decimal, parse_decimal_to_odd};
 pub use fit::{fit, pad};
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;

@@ -5,9 +5,11 @@
 //! operands a wider type. A stream does that after its optimizer, because stored state has the text of the
 //! optimized plan, and join keys in the common type.
 
+use std::sync::Arc;
+
 use arrow::{
-    array::{Array as _, ArrayRef},
-    datatypes::DataType,
+    array::{Array as _, ArrayRef, AsArray as _, Decimal128Array},
+    datatypes::{DataType, Decimal128Type},
 };
 use datafusion::{
     common::{
@@ -27,7 +29,7 @@ use crate::{
     functions::{
         argument::{Call, Kind, Text, type_name},
         builtin::Builtin,
-        conversion::{Session, cast, needs_own},
+        conversion::{Session, cast, needs_own, parse_decimal_to_odd},
         zone::Zone,
     },
     guarantees,
@@ -87,15 +89,30 @@ fn convert(call: &Call) -> Result<ArrayRef> {
         );
     }
     if *target == STRING_NUMBER && values.data_type().is_string() {
-        let texts = Text::of(&values)?;
-        if (0..values.len()).filter_map(|row| texts.get(row)).any(|text| fraction_digits(text) > 18) {
-            guarantees::warn(
-                "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
-                 DECIMAL that holds its digits",
-            );
-        }
+        return keep_order(&values, converted, &call.arguments[1].data_type());
     }
     Ok(converted)
+}
+
+/// Corrects the strings that have too many digits for [`STRING_NUMBER`], so that none equals a number of the type
+/// `common` only by its rounding.
+fn keep_order(strings: &ArrayRef, rounded: ArrayRef, common: &DataType) -> Result<ArrayRef> {
+    let texts = Text::of(strings)?;
+    let long_text = |row: usize| texts.get(row).filter(|text| fraction_digits(text) > 18);
+    if (0..strings.len()).all(|row| long_text(row).is_none()) {
+        return Ok(rounded);
+    }
+    if matches!(common, DataType::Decimal128(_, 18..)) {
+        guarantees::warn(
+            "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
+             DECIMAL that holds its digits",
+        );
+        return Ok(rounded);
+    }
+    let numbers = rounded.as_primitive::<Decimal128Type>().iter().enumerate();
+    let corrected =
+        numbers.map(|(row, number)| long_text(row).map_or(number, |text| parse_decimal_to_odd(text, 38, 18)));
+    Ok(Arc::new(Decimal128Array::from_iter(corrected).with_data_type(STRING_NUMBER)))
 }
 
 /// Returns how far after the point a number's last digit other than 0 is.

@@ -74,6 +74,7 @@ impl VisitorMut for ValuesUnifier {
                     unify_columns(values);
                     unify_times(values);
                     mark_cases(values);
+                    mark_decimal_casts(values);
                 }
                 _ => {}
             }
@@ -135,6 +136,22 @@ fn mark_cases(values: &mut Values) {
     for cell in values.rows.iter_mut().flat_map(|row| row.iter_mut()) {
         if walk::expressions(&*cell, find_case).is_break() {
             *cell = call("opaque", [cell.clone()]);
+        }
+    }
+}
+
+/// `CommonDecimals` takes the outermost cast of a cell for the planner's, and makes it fail on overflow. A written
+/// cast must give NULL, so it is repeated.
+fn mark_decimal_casts(values: &mut Values) {
+    for cell in values.rows.iter_mut().flat_map(|row| row.iter_mut()) {
+        let mut written = &*cell;
+        while let Expr::Nested(inner) = written {
+            written = inner;
+        }
+        if let Expr::Cast { data_type, .. } = written
+            && matches!(sql_type(data_type), Some(SqlType::Decimal(38, _)))
+        {
+            *cell = literal::cast(cell.clone(), data_type.clone());
         }
     }
 }
