@@ -297,19 +297,30 @@ async fn a_finished_file_may_be_listed_while_it_is_rewritten() {
 }
 
 #[tokio::test]
-async fn only_files_that_replace_others_are_taken_for_a_compaction() {
+async fn a_compaction_causes_a_warning_in_either_order() {
     let log = WarningLog::start();
     let folder = watched(Storage::Disk, &["a INT"], &[], "csv");
     let positions = finished(&folder).await;
     folder.remove("f");
     let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
-    folder.file("h", "4\n");
-    assert_eq!(take(&mut *reader, 1).await, ["4"]);
     assert_eq!(log.count("compaction"), 0);
-    folder.remove("g");
-    folder.file("compacted", "3\n");
+    folder.file("h", "1\n");
+    assert_eq!(take(&mut *reader, 1).await, ["1"]);
+    assert_eq!(log.count("compaction"), 1);
+
+    let folder = watched(Storage::Disk, &["a INT"], &[], "csv");
+    let positions = finished(&folder).await;
+    folder.file("h", "3\n");
+    let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
     assert_eq!(take(&mut *reader, 1).await, ["3"]);
     assert_eq!(log.count("compaction"), 1);
+    folder.remove("g");
+    let warned = async {
+        while log.count("compaction") < 2 {
+            assert_no_row_comes(&mut *reader).await;
+        }
+    };
+    timeout(Duration::from_secs(180), warned).await.unwrap();
 }
 
 async fn a_finished_file_may_be_modified_and_then_removed(storage: Storage) {

@@ -44,6 +44,9 @@ const REWRITE_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Limits the wait for a file that keeps changing.
 const REWRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A compaction adds its files and removes the old ones within this time, in either order.
+const COMPACTION_DURATION_MAX: Duration = Duration::from_secs(600);
+
 /// A second split without rows. It holds back the watermark while several files of one listing are read,
 /// because they may overlap in time.
 const BACKLOG: u32 = 1;
@@ -77,6 +80,9 @@ pub struct WatchedDirectoryReader {
     failing_since: Option<Instant>,
     /// Since when the reader waits for finished files that may be half rewritten.
     rewriting_since: Option<Instant>,
+    /// When a listing last had new files, and when one last lacked finished files.
+    added_at: Option<Instant>,
+    removed_at: Option<Instant>,
     has_warned_of_compaction: bool,
 }
 
@@ -127,6 +133,8 @@ pub async fn open_reader(
         listing_started: Instant::now(),
         failing_since: None,
         rewriting_since: None,
+        added_at: None,
+        removed_at: None,
         has_warned_of_compaction: false,
     };
     if lacks_versions && request.subtask.index == 0 {
@@ -155,7 +163,7 @@ impl WatchedDirectoryReader {
     /// Queues this subtask's unread files among those `found`, and forgets the deleted ones.
     fn apply_change(&mut self, existing: &HashSet<FileId>, found: Vec<FileStatus>) -> Result<()> {
         // The first listing finds all files, and only their own subtask knows which are new.
-        let has_new_files = self.started && !found.is_empty();
+        let may_have_new_files = (self.started || self.subtask.parallelism > 1) && !found.is_empty();
         let mut new = Vec::new();
         for status in found {
             let id = FileId::of(&status.path);
@@ -165,9 +173,13 @@ impl WatchedDirectoryReader {
                 new.push(self.files.describe(status)?);
             }
         }
-        let mut has_removed_files = false;
+        if may_have_new_files || !new.is_empty() {
+            self.added_at = Some(Instant::now());
+        }
         for bucket in self.buckets.values_mut() {
-            has_removed_files |= bucket.retain(existing);
+            if bucket.retain(existing) {
+                self.removed_at = Some(Instant::now());
+            }
             if let Some(file) =
                 bucket.partly_read().filter(|file| !existing.contains(&FileId::of(&file.path)))
             {
@@ -179,8 +191,9 @@ impl WatchedDirectoryReader {
             }
         }
         // Archiving old files while new ones arrive looks the same, so this cannot fail the job.
-        if has_removed_files
-            && (has_new_files || !new.is_empty())
+        let is_recent = |time: Option<Instant>| time.is_some_and(|it| it.elapsed() < COMPACTION_DURATION_MAX);
+        if is_recent(self.added_at)
+            && is_recent(self.removed_at)
             && !std::mem::replace(&mut self.has_warned_of_compaction, true)
         {
             self.policy.possible(
