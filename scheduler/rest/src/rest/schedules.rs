@@ -9,6 +9,7 @@ mod view;
 mod validation;
 mod plan;
 mod keyed_request;
+mod first_listing;
 
 // Handlers.
 mod reading;

@@ -17,6 +17,7 @@ use thalweg_scheduler_schedules::schedules::{self, Command, Schedule, ScheduleRe
 
 use super::{
     definition::{self, ScheduleRequest, malformed, shown_in_difference},
+    first_listing,
     plan::{Change, Scope, plan},
     validation::{Draft, Fault},
 };
@@ -76,7 +77,7 @@ pub async fn apply(
         paused,
         at: (api.wall_clock)(),
     };
-    let warnings = draft.warnings(&api, draft.check(&api).await.map_err(Fault::named)?).await?;
+    let mut warnings = draft.warnings(&api, draft.check(&api).await.map_err(Fault::named)?).await?;
     if !dry_run && (!draft.save.is_empty() || !draft.remove.is_empty()) {
         let (save, remove, by) = (draft.save.clone(), draft.remove.clone(), draft.by.clone());
         let revision = |name: &String| (name.clone(), records.get(name).map(|record| record.revision));
@@ -85,6 +86,9 @@ pub async fn apply(
         let command = Box::new(Command::Apply { save, remove, by, paused, at: (api.wall_clock)() });
         let apply = Command::Checked { based_on, command };
         api.dispatcher.change_schedule(apply).await.map_err(|error| draft.fault_of(error).named())?;
+        warnings.extend(
+            first_listing::wait(&api, draft.save.into_iter().map(|saved| saved.name).collect()).await,
+        );
     }
     let changes = changes.iter().map(|(name, change)| ScheduleChange::new(name, change)).collect();
     Ok(Json(ScheduleChanges { changes, warnings }))

@@ -12,6 +12,7 @@ use thalweg_scheduler_schedules::schedules::{Command, Schedule};
 
 use super::{
     definition::{self, ScheduleRequest, malformed},
+    first_listing,
     validation::Draft,
     view::{self, ScheduleDetails},
 };
@@ -123,8 +124,9 @@ async fn stored(
     name: &str,
     Json(preview): Json<ScheduleDetails>,
 ) -> Result<Json<ScheduleDetails>, ApiError> {
+    let unlisted = first_listing::wait(api, vec![name.to_owned()]).await;
     let record = api.dispatcher.schedule(name).await?;
     let mut details = view::details(&record, caller.role, (api.wall_clock)());
-    details.warnings = preview.warnings;
+    details.warnings = Some(preview.warnings.into_iter().flatten().chain(unlisted).collect());
     Ok(Json(details))
 }

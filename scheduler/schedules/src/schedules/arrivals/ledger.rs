@@ -23,7 +23,7 @@ pub struct Arrivals {
     /// Number of reports that were admitted.
     pub(super) round: u64,
     /// Whether the matches from before `since` are among the known ones.
-    pub(super) has_baseline: bool,
+    pub(in crate::schedules) has_baseline: bool,
     pub(super) known: KnownMatches,
     /// The time of the newest run whose arrival had no time of its own.
     newest: Timestamp,

@@ -268,11 +268,11 @@ impl Poller {
     }
 }
 
-/// Returns the runs that wait for data, and `None` if the schedule has room for an arrival.
+/// Returns the runs that wait for data, and `None` if the schedule needs a listing.
 fn waiting_in(record: &ScheduleRecord) -> BTreeSet<Option<u64>> {
     let runs = record.open_runs().filter(|(_, run)| run.awaits_data()).map(|(number, _)| Some(number));
     let takes_arrivals = record.schedule.runs_on_arrival() && record.room_for_arrivals() > 0;
-    runs.chain(takes_arrivals.then_some(None)).collect()
+    runs.chain((takes_arrivals || record.awaits_first_listing()).then_some(None)).collect()
 }
 
 /// Returns the command that makes a waiter show `why`, unless it does already.

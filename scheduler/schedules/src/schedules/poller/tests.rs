@@ -335,6 +335,21 @@ fn arrivals_take_turns_and_none_is_skipped() {
 }
 
 #[test]
+fn an_old_file_that_is_moved_in_counts_for_a_schedule_that_was_added_paused() {
+    let mut world = World::new();
+    world.files.insert("/in/before".to_owned(), Timestamp(1));
+    let schedule = Box::new(schedule(json!({ "when": [exists("/in/*")] })));
+    world.commit(Command::Create { schedule, by: "me".to_owned(), paused: true, at: world.now });
+    world.pass(100);
+    world.files.insert("/in/moved".to_owned(), Timestamp(1));
+    world.pass(5_000);
+    assert_eq!((world.arrivals().len(), world.poller.probes()), (0, 0));
+    world.commit(Command::Resume { schedule: "etl".to_owned(), at: world.now });
+    world.pass(1_000);
+    assert_eq!(world.arrivals(), ["/in/moved"]);
+}
+
+#[test]
 fn a_bad_condition_is_refused_with_its_number() {
     let refused = |fields| {
         let schedule = schedule(fields);

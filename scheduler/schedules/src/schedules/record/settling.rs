@@ -114,6 +114,11 @@ impl ScheduleRecord {
         self.room_for_arrivals_at(Timestamp(u64::MAX))
     }
 
+    /// Returns whether a file with an old time that is moved in now would count as older than the schedule.
+    pub fn awaits_first_listing(&self) -> bool {
+        self.schedule.runs_on_arrival() && self.schedule.start.is_none() && !self.arrivals.has_baseline
+    }
+
     pub(super) fn room_for_arrivals_at(&self, time: Timestamp) -> usize {
         let at_once = match self.schedule.overlap {
             _ if self.paused => 0,
