@@ -3,11 +3,14 @@
 //! A producer alternates between writing and prepared. It can write again once the JobManager has committed
 //! its transaction. These producers only begin and end transactions: the records go through `producer`.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    ops::RangeInclusive,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use krafka::{
     KrafkaError,
-    admin::{DescribeTransactionsOptions, ListTransactionsOptions},
+    admin::{DescribeFeaturesOptions, DescribeTransactionsOptions, ListTransactionsOptions},
     error::ErrorCode,
     producer::TransactionalProducer,
 };
@@ -33,6 +36,9 @@ pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
 
 /// How long another job with the same prefix has to end its open transactions, and so to show that it runs.
 const OTHER_JOB_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The highest level of `metadata.version` that Kafka 4.3 and 4.4 support. It does not tell the patch release.
+const UNSAFE_METADATA_VERSIONS: RangeInclusive<i16> = 30..=33;
 
 /// The highest epoch that Kafka gives to a producer.
 const LAST_EPOCH: i16 = i16::MAX - 1;
@@ -78,6 +84,7 @@ impl Transactions {
             return Ok(Self { client, ids, prepared: Vec::new(), next: 0, probed });
         }
         let known = list(&client).await?;
+        warn_of_unsafe_brokers(&client, policy).await;
         let classify = |id: &str| ids.classify(id);
         let earlier = known.iter().filter_map(|(id, _)| match classify(id) {
             Some(IdOwner::Earlier(attempt)) => Some(attempt),
@@ -261,4 +268,17 @@ pub async fn list(client: &Client) -> Result<Vec<(String, String)>> {
         transactions.extend(listed.into_iter().map(|listed| (listed.transactional_id, listed.state)));
     }
     Ok(transactions)
+}
+
+async fn warn_of_unsafe_brokers(client: &Client, policy: &LossPolicy) {
+    let features =
+        client.admin().describe_features(DescribeFeaturesOptions::default().timeout(ADMIN_TIMEOUT)).await;
+    let mut supported = features.iter().flat_map(|features| &features.supported);
+    if supported.any(|it| it.name == "metadata.version" && UNSAFE_METADATA_VERSIONS.contains(&it.max_version))
+    {
+        policy.possible(
+            "the brokers run Kafka 4.3 or 4.4; up to 4.4.0, these hide committed rows and show aborted ones if a \
+             transaction ends while a partition has no leader; use another release for `exactly-once`",
+        );
+    }
 }
