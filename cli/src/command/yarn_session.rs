@@ -183,7 +183,8 @@ async fn print_resources(options: &Options) -> Result<()> {
     writeln!(out, "\n{:<40}    Used MB    Free MB  Pending containers", "Queue")?;
     for queue in queues {
         write!(out, "{:<40} {:>10} {:>10}", queue.path, queue.used_memory_mb, queue.free_memory_mb)?;
-        writeln!(out, " {:>19}", queue.pending_containers)?;
+        let state = if queue.is_stopped { "  stopped" } else { "" };
+        writeln!(out, " {:>19}{state}", queue.pending_containers)?;
     }
     Ok(())
 }

@@ -29,6 +29,8 @@ use crate::{
 const PROTOCOL: &str = "org.apache.hadoop.yarn.api.ApplicationClientProtocolPB";
 /// How long a firewall that drops packets delays a command.
 const PORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// `Q_RUNNING` of Hadoop's `QueueStateProto`.
+const QUEUE_RUNNING: i32 = 2;
 
 /// A client of whichever ResourceManager is active.
 pub struct ClientProtocol(rpc::Client);
@@ -188,6 +190,7 @@ fn leaves(queue: &QueueInfoProto, parent: &str) -> Vec<Queue> {
         pending_containers: load.pending_containers().max(0).unsigned_abs(),
         used_memory_mb: load.allocated_memory_mb(),
         free_memory_mb: load.available_memory_mb().max(0),
+        is_stopped: queue.state.is_some_and(|state| state != QUEUE_RUNNING),
         default_priority: 0,
     }]
 }

@@ -456,6 +456,8 @@ pub struct QueueStatisticsProto {
 pub struct QueueInfoProto {
     #[prost(string, optional, tag = "1")]
     pub queue_name: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(int32, optional, tag = "5")]
+    pub state: ::core::option::Option<i32>,
     #[prost(message, repeated, tag = "6")]
     pub child_queues: ::prost::alloc::vec::Vec<QueueInfoProto>,
     #[prost(message, optional, tag = "10")]

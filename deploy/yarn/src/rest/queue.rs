@@ -16,6 +16,8 @@ pub struct Queue {
     pub used_memory_mb: i64,
     /// What both the queue's limit and the cluster have left.
     pub free_memory_mb: i64,
+    /// Whether it refuses new applications.
+    pub is_stopped: bool,
     pub(crate) default_priority: i64,
 }
 
@@ -33,6 +35,7 @@ pub(super) fn leaves(scheduler: &Value, metrics: &Value) -> Vec<Queue> {
             pending_containers: metric("containersPending").unsigned_abs(),
             used_memory_mb: metric("allocatedMB"),
             free_memory_mb: metric("availableMB"),
+            is_stopped: false,
             default_priority: 0,
         });
     }
@@ -53,7 +56,15 @@ fn collect(parent: &Value, parent_path: &str, parent_free_mb: i64, total_mb: i64
         if children(queue).is_empty() {
             let pending_containers = number(&queue["pendingContainers"]).unwrap_or(0).max(0).unsigned_abs();
             let default_priority = number(&queue["defaultPriority"]).unwrap_or(0);
-            leaves.push(Queue { path, pending_containers, used_memory_mb, free_memory_mb, default_priority });
+            let is_stopped = matches!(queue["state"].as_str(), Some("STOPPED" | "DRAINING"));
+            leaves.push(Queue {
+                path,
+                pending_containers,
+                used_memory_mb,
+                free_memory_mb,
+                is_stopped,
+                default_priority,
+            });
         } else {
             collect(queue, &path, free_memory_mb, total_mb, leaves);
         }
@@ -129,6 +140,15 @@ mod tests {
         });
         let info = json!({"queues": {"queue": [parent]}});
         assert_eq!(wait(info, "etl"), "queue root.prod.etl is full: 14 pending, 0 GB free");
+    }
+
+    #[test]
+    fn a_queue_that_drains_is_stopped() {
+        let queues =
+            ["RUNNING", "STOPPED", "DRAINING"].map(|state| json!({"queueName": "q", "state": state}));
+        let scheduler = json!({"scheduler": {"schedulerInfo": {"queues": {"queue": queues}}}});
+        let stopped = leaves(&scheduler, &Value::Null).into_iter().map(|queue| queue.is_stopped);
+        assert_eq!(Vec::from_iter(stopped), [false, true, true]);
     }
 
     #[test]

@@ -60,7 +60,9 @@ impl Negotiation {
         let queue = self.ledger.attempt.as_ref()?.queue.as_ref();
         let queue = queue.map_or("the YARN queue".to_owned(), |name| format!("YARN queue {name}"));
         Some(if free_mb < self.settings.capability(smallest).memory() {
-            format!("{queue} is full: {pending} pending, {free_mb} MB free, too little for {needed}")
+            format!(
+                "{queue} is full or too small: {pending} pending, {free_mb} MB free, too little for {needed}"
+            )
         } else {
             format!("{queue} has {free_mb} MB free, but no node has taken {needed} yet: {pending} pending")
         })

@@ -388,6 +388,6 @@ fn the_headroom_explains_a_wait() {
             .leader
             .explain_wait(fixture.now)
             .unwrap()
-            .contains("queue root.etl is full: 14 pending, 512 MB free")
+            .contains("queue root.etl is full or too small: 14 pending, 512 MB free")
     );
 }
