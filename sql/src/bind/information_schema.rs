@@ -61,6 +61,22 @@ const NUMBERS: [&str; 5] = [
 
 type Row = Vec<ScalarValue>;
 
+/// Returns the columns of the view that `name` stands for, whether or not a real table has that name.
+pub(crate) fn information_schema_columns(name: &Name) -> Option<Vec<Column>> {
+    let ([database, _] | [_, database, _]) = &name.parts[..] else { return None };
+    let (view, own) = VIEWS.into_iter().find(|(view, _)| view.eq_ignore_ascii_case(name.last()))?;
+    let column = |name: &str| Column {
+        name: name.to_owned(),
+        data_type: if NUMBERS.contains(&name) { "BIGINT" } else { "STRING" }.to_owned(),
+        nullable: true,
+    };
+    database.eq_ignore_ascii_case(INFORMATION_SCHEMA).then(|| column_names(view, own).map(column).collect())
+}
+
+fn column_names(view: &str, own: &'static [&'static str]) -> impl Iterator<Item = &'static str> {
+    TABLE_NAME.into_iter().filter(move |_| view != "schemata").chain(own.iter().copied())
+}
+
 impl Binder<'_> {
     /// Returns the view that `name` stands for, or `None` for any other name. A real table comes first.
     pub(super) fn information_schema(
@@ -94,11 +110,11 @@ impl Binder<'_> {
         }
         let mut fields = Vec::new();
         let mut columns = Vec::new();
-        for name in TABLE_NAME.iter().filter(|_| view != "schemata").chain(own) {
+        for name in column_names(view, own) {
             // A rule that rebuilds `VALUES` gives its columns these names.
             let field = format!("column{}", fields.len() + 1);
-            let data_type = if NUMBERS.contains(name) { DataType::Int64 } else { DataType::Utf8View };
-            columns.push(column(&field).alias(*name));
+            let data_type = if NUMBERS.contains(&name) { DataType::Int64 } else { DataType::Utf8View };
+            columns.push(column(&field).alias(name));
             fields.push(Field::new(field, data_type, true));
         }
         let plan = LogicalPlanBuilder::from(partitions::rows(fields, rows)?).project(columns)?.build()?;

@@ -94,7 +94,7 @@ pub(crate) use columns::validate_plain_table;
 pub(crate) use decorrelate::PairwiseSubqueries;
 pub(crate) use diagnose::{suggest_function, with_position};
 pub(crate) use dialect::{exact_name, warn_of_default_meaning};
-pub(crate) use information_schema::INFORMATION_SCHEMA;
+pub(crate) use information_schema::{INFORMATION_SCHEMA, information_schema_columns};
 pub(crate) use inputs::inputs_of;
 pub use insert::InsertInto;
 pub(crate) use insert::static_partition;

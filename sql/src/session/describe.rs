@@ -9,7 +9,7 @@ use thalweg_plan::functions::{self, Family};
 
 use super::{Outcome, Rows, Session, function};
 use crate::{
-    bind::suggest_function,
+    bind::{information_schema_columns, suggest_function},
     catalog::{ColumnKind, Entry, Name, Table},
     error::PlanError,
     parser::command::ContainerKind,
@@ -25,12 +25,13 @@ impl Session {
 
     /// Describes the columns of a table or view whose names pass `wanted`.
     pub(super) fn described(&self, name: &Name, wanted: impl Fn(&str) -> bool) -> Result<Rows, SqlError> {
-        let view = match self.catalogs.get(name)? {
-            (_, Entry::View(view)) => view,
-            (path, Entry::Table(table)) => return self.described_table(&path, table, wanted),
+        let columns = match self.catalogs.get(name) {
+            Ok((_, Entry::View(view))) => view.columns.clone(),
+            Ok((path, Entry::Table(table))) => return self.described_table(&path, table, wanted),
+            Err(unknown) => information_schema_columns(name).ok_or(unknown)?,
         };
         let mut rows = Rows::new(&COLUMNS);
-        for column in view.columns.iter().filter(|column| wanted(&column.name)) {
+        for column in columns.iter().filter(|column| wanted(&column.name)) {
             rows.push(view_row(column));
         }
         rows.drop_last();
