@@ -11,7 +11,7 @@ use thalweg_graph::{
     Attempt, CheckpointId, JobId, SubtaskId, VertexId,
     table::{Column, Committable, SinkDescriptor, SinkOutput, TableDescriptor, TablePath},
 };
-use thalweg_plan::mutation::Mutation;
+use thalweg_plan::{mutation::Mutation, warning_log::WarningLog};
 
 use super::database::Database;
 use crate::expect::assert_contains;
@@ -119,7 +119,9 @@ pub async fn a_repeated_commit_changes_nothing(database: &dyn Database) {
     // A leader of an earlier release has committed, dropped the staging table and died.
     let earlier = r#"{"table":"thalweg_ab_0_0_0_0","columns":["n"],"marker":4611686018427380000,"parts":[],
                       "has_deletes":false,"rows":0}"#;
+    let warnings = WarningLog::start();
     commit::commit(connectors, job, sink, &[Committable(earlier.into())]).await.unwrap();
+    assert_eq!(warnings.count("assuming that an earlier release has committed"), 1);
 }
 
 /// Returns the sinks of `INSERT OVERWRITE` and of `TRUNCATE TABLE`.
