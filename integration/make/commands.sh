@@ -123,7 +123,7 @@ unit_tests() {
 
 drivers() {
   unit_tests kafka jdbc kubernetes
-  test_with_drivers --test cli -- drivers::
+  test_with_drivers --test cli -- drivers:: option_tables::
 }
 
 # Counts the libraries that a Cargo command needs, whether or not they are built already.

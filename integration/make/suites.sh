@@ -52,7 +52,7 @@ hbase            | services |  3 | services 3 hbase::             | hbase javac 
 opensearch       | services |  4 | services 3 opensearch::        | opensearch curl openssl | $harness
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 cdc              | services |  8 | services 2 cdc::               | mysql postgres openssl | $harness
-mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector ; all_drivers services 3 mongodb:: | mongodb openssl | $harness
+mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector option_tables::mongodb ; all_drivers services 3 mongodb:: | mongodb openssl | $harness docs/connectors/mongodb.md
 oracle-db        | services | 20 | all_drivers unit_tests jdbc ; all_drivers services 1 oracle_db:: | oracle postgres openssl | $harness
 event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
@@ -60,7 +60,7 @@ webhooks         | services |  1 | services 4 webhooks::          | python-tools
 python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl keytool openssl strace | $harness core/net deploy/mesos
 
-drivers          | all      |  8 | drivers                        | | $engine $platforms
+drivers          | all      |  8 | drivers                        | | $engine $platforms docs/connectors
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration
 budget           | all      |  1 | budget                         | thalweg strip |
 manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore hive iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql opensearch oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile

@@ -32,6 +32,7 @@ mod library;
 mod messages;
 mod migrate;
 mod new_project;
+mod option_tables;
 mod parameters;
 mod partition_commits;
 mod process_logs;

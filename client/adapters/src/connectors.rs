@@ -11,7 +11,8 @@ use thalweg_graph::{Options, options};
 use thalweg_worker::WorkerConfig;
 use tokio::runtime::Handle;
 
-const INTERNAL: ConnectorList = ConnectorList(&[
+/// The connectors that no table can name.
+pub const INTERNAL: ConnectorList = ConnectorList(&[
     (thalweg_plan::program::CONNECTOR, Entry::Included(&thalweg_worker::program::ProgramConnector)),
     (thalweg_plan::model::CONNECTOR, Entry::Included(&thalweg_models::ModelConnector)),
     (thalweg_plan::step::CONNECTOR, Entry::Included(&thalweg_functions::StepConnector)),

@@ -52,17 +52,29 @@ pub const KEYED_OPTIONS: &[OptionSpec] = &[
     option(
         "lookup.cache",
         ValueType::OneOf(&["NONE", "PARTIAL", "FULL"]),
-        "Whether to cache recently used keys or the whole table",
+        "`PARTIAL` caches recently used keys while there is memory. Default: `NONE`",
     ),
     option("lookup.max-retries", ValueType::Number, "Retries of a failed load or request"),
-    option("lookup.partial-cache.max-rows", ValueType::Number, "The cache size per subtask"),
-    option("lookup.partial-cache.expire-after-write", ValueType::Duration, "The maximum age of an entry"),
+    option(
+        "lookup.partial-cache.max-rows",
+        ValueType::Number,
+        "The cache size per subtask (Flink: no limit). Default: 100000",
+    ),
+    option(
+        "lookup.partial-cache.expire-after-write",
+        ValueType::Duration,
+        "The maximum age of an entry. Default: never",
+    ),
     option(
         "lookup.partial-cache.expire-after-access",
         ValueType::Duration,
-        "The maximum idle time of an entry",
+        "The maximum idle time of an entry. Default: never",
     ),
-    option("lookup.partial-cache.cache-missing-key", ValueType::Bool, "Cache keys that have no rows"),
+    option(
+        "lookup.partial-cache.cache-missing-key",
+        ValueType::Bool,
+        "Cache keys that have no rows. Default: `true`",
+    ),
     // The legacy names, deprecated in Flink 1.16.
     option("lookup.cache.max-rows", ValueType::Number, "The cache size per subtask"),
     option("lookup.cache.ttl", ValueType::Duration, "The maximum age of an entry"),

@@ -17,7 +17,8 @@ use crate::error::{Error, Result};
 pub struct OptionSpec {
     pub name: &'static str,
     pub value_type: ValueType,
-    /// What the option does, in one line.
+    /// What the option does, in one line of Markdown. It may end in `. Required` or in `. Default: VALUE`.
+    /// The manual's tables of options are generated from it.
     pub doc: &'static str,
 }
 

@@ -23,13 +23,30 @@ pub const PINNED_VERSION: &str = "$version";
 
 pub const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
-    option("path", ValueType::Text, "The directory that holds `_delta_log`"),
-    option(VERSION_AS_OF, ValueType::Number, "Reads this version of the table"),
-    option(TIMESTAMP_AS_OF, ValueType::Text, "Reads the table as it was at this time"),
-    option(NO_OTHER_ENGINE, ValueType::Bool, "Confirms that no other engine writes on S3 while a job does"),
-    option("sink.rolling-policy.file-size", ValueType::Size, "The size at which a file is closed"),
-    option("parquet.compression", ValueType::OneOf(PARQUET_COMPRESSIONS), "The codec for written files"),
-    option("parquet.block.size", ValueType::Size, "The maximum size of a row group"),
+    option("path", ValueType::Text, "The directory that holds `_delta_log`. Required"),
+    option(VERSION_AS_OF, ValueType::Number, "The version to read. Default: the newest"),
+    option(
+        TIMESTAMP_AS_OF,
+        ValueType::Text,
+        "Reads the newest version at this time, such as `2024-01-31 12:00:00+01:00`. The offset is optional \
+         if the session's zone is UTC. Default: none",
+    ),
+    option(
+        NO_OTHER_ENGINE,
+        ValueType::Bool,
+        "Must be `true` to write [on S3](#writing-on-s3). Default: `false`",
+    ),
+    option(
+        "sink.rolling-policy.file-size",
+        ValueType::Size,
+        "The size at which a file is closed. Default: `128mb`",
+    ),
+    option(
+        "parquet.compression",
+        ValueType::OneOf(PARQUET_COMPRESSIONS),
+        "The [codec](formats.md#parquet) for written files. Default: `snappy`",
+    ),
+    option("parquet.block.size", ValueType::Size, "Maximum size of a row group. Default: `64mb`"),
 ];
 
 /// Which version of a table is read.

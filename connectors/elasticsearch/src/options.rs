@@ -28,37 +28,46 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 
 const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The connector's name"),
-    option("hosts", ValueType::Text, "The nodes, as `http://host:9200` with semicolons"),
-    option("index", ValueType::Text, "The index, which may have `{column}` or `{column|pattern}`"),
-    option(KEY_DELIMITER, ValueType::Text, "Joins the columns of the primary key"),
-    option("username", ValueType::Text, "The user for basic authentication"),
-    option("password", ValueType::Text, "The user's password"),
-    option(FINGERPRINT, ValueType::Text, "The SHA-256 digest of the certificate to trust"),
-    option("allow-insecure", ValueType::Bool, "Do not check the server's certificate"),
+    option(
+        "hosts",
+        ValueType::Text,
+        "[Allowed](../operations/security.md#hosts-that-jobs-may-name) URLs, separated by `;`. Required",
+    ),
+    option("index", ValueType::Text, "An index, an alias or a [dynamic index](#dynamic-indexes). Required"),
+    option(KEY_DELIMITER, ValueType::Text, "Joins the key's columns. Default: `_`"),
+    option("username", ValueType::Text, "For basic authentication"),
+    option("password", ValueType::Text, "For basic authentication"),
+    option(
+        FINGERPRINT,
+        ValueType::Text,
+        "SHA-256 of the server's certificate, or of an authority that it sends",
+    ),
+    option(
+        "allow-insecure",
+        ValueType::Bool,
+        "Accepts any certificate, unless there is a fingerprint. Default: `false`",
+    ),
     option("format", ValueType::OneOf(&["json"]), "The format of documents"),
     option(
         "failure-handler",
         ValueType::OneOf(&["fail", "ignore", "retry-rejected", "retry_rejected"]),
-        "`ignore` skips rejected documents with a warning",
+        "`ignore` skips rejected documents with a warning. `retry-rejected` and `retry_rejected` mean the \
+         default. Default: `fail`",
     ),
-    option("sink.bulk-flush.max-actions", ValueType::Number, "The most actions in a request"),
-    option("sink.bulk-flush.max-size", ValueType::Size, "The largest request with several actions"),
-    option("sink.bulk-flush.interval", ValueType::Duration, "The longest time that a row stays buffered"),
+    option("sink.bulk-flush.max-actions", ValueType::Number, "`0` is no limit. Default: `1000`"),
+    option("sink.bulk-flush.max-size", ValueType::Size, "`0` means 16 MB. Default: `2mb`"),
+    option("sink.bulk-flush.interval", ValueType::Duration, "`0 s` disables the timer. Default: `1 s`"),
     option(
         "sink.bulk-flush.backoff.strategy",
         ValueType::OneOf(&["exponential", "constant", "disabled", "none"]),
-        "How the delay between retries grows",
+        "`none` means `disabled`, which is Flink's default. Default: `exponential`",
     ),
-    option(MAX_RETRIES, ValueType::Number, "The most retries in a row that write nothing"),
-    option("sink.bulk-flush.backoff.delay", ValueType::Duration, "The delay before the first retry"),
-    option(
-        "sink.retry-on-conflicts",
-        ValueType::Text,
-        "How often the server repeats an update that conflicts",
-    ),
-    option("connection.path-prefix", ValueType::Text, "Precedes the path of each request"),
-    option("connection.timeout", ValueType::Duration, "The longest time to connect"),
-    option("socket.timeout", ValueType::Duration, "The longest time for a request"),
+    option(MAX_RETRIES, ValueType::Number, "Consecutive retries that write nothing. Default: `12`"),
+    option("sink.bulk-flush.backoff.delay", ValueType::Duration, "Doubles up to 10 s. Default: `100 ms`"),
+    option("sink.retry-on-conflicts", ValueType::Text, "How often the server repeats a conflicting update"),
+    option("connection.path-prefix", ValueType::Text, "Precedes each request's path"),
+    option("connection.timeout", ValueType::Duration, "For connecting. Default: `10 s`"),
+    option("socket.timeout", ValueType::Duration, "For a request. Default: `5 min`"),
     option(
         "sink.delivery-guarantee",
         ValueType::OneOf(&["at-least-once", "at_least_once", "none"]),
@@ -77,7 +86,7 @@ const OPTIONS: &[OptionSpec] = &[
 /// Returns the options that a table of this connector may have.
 pub fn declared(connector: &str) -> Vec<OptionSpec> {
     let json = options_of(RecordFormat::Json).iter().filter(|option| option.name != "json.compression");
-    let document_type = option("document-type", ValueType::Text, "The mapping type of the documents");
+    let document_type = option("document-type", ValueType::Text, "Required by Elasticsearch 6 only");
     OPTIONS.iter().chain(json).copied().chain(has_types(connector).then_some(document_type)).collect()
 }
 

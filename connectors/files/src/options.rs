@@ -24,46 +24,76 @@ const ROLLOVER_INTERVAL: Duration = Duration::from_secs(60);
 
 pub const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
-    option("path", ValueType::Text, "A file, directory or glob pattern"),
-    option("format", ValueType::Text, "The format of the files"),
-    option("partition.default-name", ValueType::Text, "The partition value that represents NULL"),
-    option("sink.rolling-policy.file-size", ValueType::Size, "The size at which a file is closed"),
+    option("path", ValueType::Text, "A file, directory or glob pattern. Required"),
+    option("format", ValueType::Text, "A [format](formats.md) for files. Required"),
+    option(
+        "partition.default-name",
+        ValueType::Text,
+        "The partition value for NULL. Default: `__DEFAULT_PARTITION__`",
+    ),
+    option(
+        "sink.rolling-policy.file-size",
+        ValueType::Size,
+        "The size at which a file is closed. Default: `128MB`",
+    ),
     option(
         "sink.rolling-policy.rollover-interval",
         ValueType::Duration,
-        "The age at which rows are committed",
+        "The age at which [streamed rows](#streaming-writes) are committed (Flink: 30 min). Default: `1 min`",
     ),
     option(
         "sink.rolling-policy.inactivity-interval",
         ValueType::Duration,
-        "The time without rows after which a partition's rows are committed",
+        "Commits a partition that gets no rows for this long",
     ),
     option("sink.rolling-policy.check-interval", ValueType::Duration, NO_EFFECT),
     option("sink.partition-commit.policy.kind", ValueType::Text, "Only `success-file` is supported"),
-    option("sink.partition-commit.success-file.name", ValueType::Text, "Must start with `_` or `.`"),
+    option(
+        "sink.partition-commit.success-file.name",
+        ValueType::Text,
+        "Must start with `_` or `.`. Default: `_SUCCESS`",
+    ),
     option(
         "sink.partition-commit.trigger",
         ValueType::OneOf(&["process-time", "partition-time"]),
-        "The clock by which a partition is complete",
+        "The clock by which a partition is complete. Default: `process-time`",
     ),
-    option("sink.partition-commit.delay", ValueType::Duration, "Added to the trigger's time"),
-    option(WATERMARK_ZONE, ValueType::Text, "The zone of the partition's time"),
+    option("sink.partition-commit.delay", ValueType::Duration, "Added to the trigger's time. Default: `0 s`"),
+    option(
+        WATERMARK_ZONE,
+        ValueType::Text,
+        "The zone of the partition's time, for a watermark on `TIMESTAMP_LTZ`. Default: `UTC`",
+    ),
     HIVE_SERDE,
     HIVE_ROW_TYPE,
     option("sink.shuffle-by-partition.enable", ValueType::Bool, NO_EFFECT),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
     option("auto-compaction", ValueType::Bool, NO_EFFECT),
     option("compaction.file-size", ValueType::Size, NO_EFFECT),
-    option("scan.parallelism", ValueType::Number, "The subtasks that read a watched directory"),
+    option("scan.parallelism", ValueType::Number, "Subtasks that read a watched directory"),
     option(
         malformed::OPTION,
         ValueType::OneOf(&["fail", "skip", "dead-letter"]),
-        "What to do with bad input",
+        "`skip` and `dead-letter` go on after [bad records and files](bad-files.md). Default: `fail`, or \
+         `skip` with `ignore-parse-errors`",
     ),
-    option(INFERRED_COLUMNS, ValueType::Bool, "Refuse values that inferred types would change"),
-    option("scan.ignore-missing-path", ValueType::Bool, "Reads a path that does not exist as empty"),
+    option(
+        INFERRED_COLUMNS,
+        ValueType::Bool,
+        "[Checks values against inferred types](text-formats.md#inferred-columns). Default: `true` if \
+         inferred",
+    ),
+    option(
+        "scan.ignore-missing-path",
+        ValueType::Bool,
+        "Reads a missing path as empty. On for a table that the same batch `INSERT` writes. Default: `false`",
+    ),
     option("scan.dead-letter.path", ValueType::Text, "The directory for dead letters"),
-    option("source.monitor-interval", ValueType::Duration, "How often to look for new files"),
+    option(
+        "source.monitor-interval",
+        ValueType::Duration,
+        "How often to [look for new files](#watching-a-directory)",
+    ),
     option("source.report-statistics", ValueType::OneOf(&["NONE", "ALL"]), NO_EFFECT),
     refused("source.path.regex-pattern", "write a pattern such as `/data/*.csv` into `path`"),
     option(
@@ -72,8 +102,16 @@ pub const OPTIONS: &[OptionSpec] = &[
         "How a partition's time is found",
     ),
     refused("partition.time-extractor.class", "classes cannot be loaded"),
-    option("partition.time-extractor.timestamp-pattern", ValueType::Text, "Builds the partition's time"),
-    option("partition.time-extractor.timestamp-formatter", ValueType::Text, "A Java date pattern"),
+    option(
+        "partition.time-extractor.timestamp-pattern",
+        ValueType::Text,
+        "Builds the partition's time. Default: first partition column",
+    ),
+    option(
+        "partition.time-extractor.timestamp-formatter",
+        ValueType::Text,
+        "A Java date pattern. Default: `yyyy-MM-dd HH:mm:ss` or `yyyy-MM-dd`",
+    ),
 ];
 
 /// The parsed options of a `filesystem` table.

@@ -25,15 +25,27 @@ const PROPERTIES: &str = "properties.";
 
 const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The connector's name"),
-    option("table-name", ValueType::Text, "The table, as `name` or `namespace:name`"),
-    option("zookeeper.quorum", ValueType::Text, "ZooKeeper's servers, as `host:port` with commas"),
-    option("zookeeper.znode.parent", ValueType::Text, "HBase's node in ZooKeeper"),
+    option("table-name", ValueType::Text, "`table` or `namespace:table`. Required"),
+    option(
+        "zookeeper.quorum",
+        ValueType::Text,
+        "`host:port`, separated by commas. Default: from the site file",
+    ),
+    option("zookeeper.znode.parent", ValueType::Text, "The site file may name another. Default: `/hbase`"),
     option(INFERRED_COLUMNS, ValueType::Bool, "An INSERT writes only the families that it lists"),
-    option("null-string-literal", ValueType::Text, "The text that stands for a NULL string"),
-    option("sink.buffer-flush.max-rows", ValueType::Number, "The rows that start a flush"),
-    option("sink.buffer-flush.max-size", ValueType::Size, "The memory of the rows that starts a flush"),
-    option("sink.buffer-flush.interval", ValueType::Duration, "The longest time that a row stays buffered"),
-    option("sink.ignore-null-value", ValueType::Bool, "Leave a cell as it is instead of writing NULL"),
+    option("null-string-literal", ValueType::Text, "Stands for a NULL string. Default: `null`"),
+    option(
+        "sink.buffer-flush.max-rows",
+        ValueType::Number,
+        "Rows per flush (Flink: 1000); 0 is no limit. Default: 5000",
+    ),
+    option("sink.buffer-flush.max-size", ValueType::Size, "Memory per flush (Flink: 2 MB). Default: `16mb`"),
+    option("sink.buffer-flush.interval", ValueType::Duration, "`0 s` disables the timer. Default: `1 s`"),
+    option(
+        "sink.ignore-null-value",
+        ValueType::Bool,
+        "Leaves a cell as it is instead of writing NULL. Default: `false`",
+    ),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
     option("lookup.async", ValueType::Bool, NO_EFFECT),
     // Those of `hbase-2.6`.

@@ -49,9 +49,14 @@ const TABLE_OPTIONS: &[OptionSpec] = &[
         ValueType::Text,
         "`metastore`, and optionally `success-file`",
     ),
-    option(STREAMING, ValueType::Bool, "Follow new partitions and files"),
-    option(INTERVAL, ValueType::Duration, "How often to look for new partitions and files"),
-    option(START_OFFSET, ValueType::Text, "The first partition to read, such as `day=2026-01-31`"),
+    option(STREAMING, ValueType::Bool, "A stream reads the table and then follows it. Default: `false`"),
+    option(INTERVAL, ValueType::Duration, "How often to look. Default: `1 min`"),
+    option(START_OFFSET, ValueType::Text, "The first partition, such as `dt=2026-01-31`"),
+    option(
+        PARALLELISM,
+        ValueType::Number,
+        "Subtasks that share the partitions. Default: the job's, or 1 with a watermark",
+    ),
     option(ORDER, ValueType::OneOf(&["partition-name", "partition-time", "create-time"]), NO_EFFECT),
     option("streaming-source.partition.include", ValueType::OneOf(&["all"]), "Only `all` is supported"),
 ];

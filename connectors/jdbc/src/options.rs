@@ -34,18 +34,30 @@ const DRIVERS: &[&str] = &[
 
 /// The options that tables and catalogs share.
 pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
-    option("username", ValueType::Text, "Overrides the user in the URL"),
-    option("password", ValueType::Text, "Overrides the password in the URL"),
-    option("connection.max-retry-timeout", ValueType::Duration, "How long to retry connecting"),
+    option("username", ValueType::Text, "Overrides the login in the URL"),
+    option("password", ValueType::Text, "Overrides the login in the URL"),
+    option(
+        "connection.max-retry-timeout",
+        ValueType::Duration,
+        "How long to retry connecting. Default: `1 min`",
+    ),
     refused("compatible-mode", "it is for OceanBase, which this connector does not support"),
 ];
 
 pub const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
-    option("url", ValueType::Text, "Such as `jdbc:postgresql://host:port/database`"),
-    option("table-name", ValueType::Text, "`table` or `schema.table`"),
-    option(QUERY, ValueType::Text, "A query in the database's SQL, which is read instead of a table"),
-    option(PASSWORD_FILE, ValueType::Text, "A file that holds the password"),
+    option("url", ValueType::Text, "The JDBC URL. Required"),
+    option(
+        "table-name",
+        ValueType::Text,
+        "`table` or `schema.table`. The database folds unquoted names. Required",
+    ),
+    option(QUERY, ValueType::Text, "A [query](#queries) to read instead of `table-name`"),
+    option(
+        PASSWORD_FILE,
+        ValueType::Text,
+        "A path or URL, of at most 4 KiB. JobManagers and workers read it for each connection",
+    ),
     option(LAST_VALUE_COLUMN, ValueType::Text, "The column that grows with new rows"),
     option(LAST_VALUE_PATH, ValueType::Text, "A directory with the greatest value that was imported"),
     option(sqoop::TYPES, ValueType::OneOf(&["text", "avro"]), "Read values as Sqoop writes them to files"),
@@ -56,26 +68,46 @@ pub const OPTIONS: &[OptionSpec] = &[
     option(
         "filter.handling.policy",
         ValueType::OneOf(&["always", "never"]),
-        "Whether filters are pushed down",
+        "`never` pushes no filter down. Default: `always`",
     ),
     option(COLUMN, ValueType::Text, "The column by which a scan is split"),
     option(COUNT, ValueType::Number, "The number of splits"),
     option(LOWER, ValueType::Text, "The start of the range that is split"),
     option(UPPER, ValueType::Text, "The end of the range that is split"),
-    option("scan.connections", ValueType::Number, "The most connections that share a scan's snapshot"),
-    option("scan.fetch-size", ValueType::Number, "Rows held in memory at a time"),
+    option(
+        "scan.connections",
+        ValueType::Number,
+        "The most connections of a [PostgreSQL scan](#scans). Default: 1",
+    ),
+    option("scan.fetch-size", ValueType::Number, "Rows per batch, up to 8 MB. Default: 10000"),
     option("scan.auto-commit", ValueType::Bool, NO_EFFECT),
     option(
         "sink.delivery-guarantee",
         ValueType::OneOf(&["none", "at-least-once", "exactly-once"]),
-        "How often a row may be written",
+        "`none` means the default. Default: `at-least-once`",
     ),
-    option(CREATE_TABLE, ValueType::Bool, "Whether a write creates the table if it is missing"),
-    option(RESET_AUTO_INCREMENT, ValueType::Bool, "Whether `TRUNCATE TABLE` resets MySQL's counter"),
-    option(MAY_PUBLISH_STAGING, ValueType::Bool, "Whether a publication may include the staging tables"),
-    option("sink.buffer-flush.max-rows", ValueType::Number, "Buffered rows that trigger a flush"),
-    option("sink.buffer-flush.interval", ValueType::Duration, "The longest time in the buffer"),
-    option("sink.max-retries", ValueType::Number, "Retries after a connection failure or a conflict"),
+    option(CREATE_TABLE, ValueType::Bool, "[Creates a missing table](#creating-tables). Default: `false`"),
+    option(
+        RESET_AUTO_INCREMENT,
+        ValueType::Bool,
+        "`TRUNCATE TABLE` resets MySQL's `AUTO_INCREMENT`. It needs the privilege `ALTER`. Default: `false`",
+    ),
+    option(
+        MAY_PUBLISH_STAGING,
+        ValueType::Bool,
+        "Lets PostgreSQL publish [staging tables](#exactly-once). Default: `false`",
+    ),
+    option(
+        "sink.buffer-flush.max-rows",
+        ValueType::Number,
+        "Rows per flush (Flink: 100), up to 16 MB. Default: 5000",
+    ),
+    option("sink.buffer-flush.interval", ValueType::Duration, "`0 s` disables the timer. Default: `1 s`"),
+    option(
+        "sink.max-retries",
+        ValueType::Number,
+        "Retries after a connection failure or a deadlock. Default: 3",
+    ),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
 ];
 

@@ -12,7 +12,7 @@ pub const KNOWN: &[OptionSpec] = &[
     option("properties.bootstrap.servers", ValueType::Text, "The brokers to connect to first"),
     option("properties.client.id", ValueType::Text, "The client's name in the brokers' logs"),
     option("properties.client.rack", ValueType::Text, "The rack whose replicas are preferred"),
-    option("properties.group.id", ValueType::Text, "The group to commit offsets to"),
+    option("properties.group.id", ValueType::Text, "Required for `group-offsets`"),
     option("properties.request.timeout.ms", ValueType::Number, "How long to wait for one response"),
     option("properties.default.api.timeout.ms", ValueType::Number, "How long to retry a call"),
     option("properties.metadata.max.age.ms", ValueType::Number, "How often to refresh metadata"),
@@ -95,12 +95,12 @@ pub const KNOWN: &[OptionSpec] = &[
     option(
         "properties.isolation.level",
         ValueType::OneOf(&["read_committed", "read_uncommitted"]),
-        "Whether to read uncommitted records",
+        "Whether to read uncommitted records. Default: `read_committed`",
     ),
     option(
         "properties.auto.offset.reset",
         ValueType::OneOf(&["earliest", "latest", "none"]),
-        "Where to start if an offset is missing",
+        "Where to start if an offset is missing. `none` fails. Default: `none`",
     ),
     option("properties.fetch.min.bytes", ValueType::Number, "The bytes that a fetch waits for"),
     option("properties.fetch.max.bytes", ValueType::Number, "The size limit of a fetch"),
@@ -138,18 +138,36 @@ pub const KNOWN: &[OptionSpec] = &[
         "The older name of `scan.topic-partition-discovery.interval`",
     ),
     // Producer.
-    option("properties.retries", ValueType::Number, "How often a batch is sent again"),
+    option(
+        "properties.retries",
+        ValueType::Number,
+        "How often a batch is sent again. Applies only without idempotence. Default: unlimited",
+    ),
     ignored("properties.max.in.flight.requests.per.connection"),
     refused("properties.partitioner.class", "Java classes are not loaded; use `sink.partitioner`"),
-    option("properties.allow.auto.create.topics", ValueType::Bool, "Have the broker create a missing topic"),
+    option(
+        "properties.allow.auto.create.topics",
+        ValueType::Bool,
+        "Asks the broker to create a missing sink or dead-letter topic. Default: `true`",
+    ),
     option(
         "properties.acks",
         ValueType::OneOf(&["all", "-1", "1", "0"]),
         "The replicas that must acknowledge a batch",
     ),
     option("properties.enable.idempotence", ValueType::Bool, "Have brokers drop repeated batches"),
-    option("properties.batch.size", ValueType::Number, "The limit for a batch before compression"),
-    option("properties.linger.ms", ValueType::Number, "How long a batch waits for more records"),
+    option(
+        "properties.batch.size",
+        ValueType::Number,
+        "The limit for a batch before compression. Records without a key change partition after this size \
+         if set, else after 16 kB. Default: `262144`, or `16384` if `acks` is `0`",
+    ),
+    option(
+        "properties.linger.ms",
+        ValueType::Number,
+        "How long a batch waits for more records. If unset, records after a pause of 5 ms are sent at once. \
+         Default: `5`",
+    ),
     option(
         "properties.compression.type",
         ValueType::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]),
@@ -158,13 +176,26 @@ pub const KNOWN: &[OptionSpec] = &[
     option(
         "properties.buffer.memory",
         ValueType::Number,
-        "The unacknowledged bytes at which a subtask waits",
+        "The unacknowledged bytes at which a subtask waits. If unset, a slow broker gets small flushes, \
+         which keeps checkpoints short. Default: `33554432`",
     ),
     option("properties.max.request.size", ValueType::Number, "The size limit of a request"),
-    option("properties.max.block.ms", ValueType::Number, "How long a subtask may wait for buffer space"),
-    option("properties.delivery.timeout.ms", ValueType::Number, "How long a batch may take, with retries"),
+    option(
+        "properties.max.block.ms",
+        ValueType::Number,
+        "How long a subtask may wait for buffer space. Default: `60000`",
+    ),
+    option(
+        "properties.delivery.timeout.ms",
+        ValueType::Number,
+        "How long a batch may take, with retries. Default: `120000`",
+    ),
     option("properties.retry.backoff.ms", ValueType::Number, "The pause before a retry"),
-    option("properties.transaction.timeout.ms", ValueType::Number, "How long a transaction may stay open"),
+    option(
+        "properties.transaction.timeout.ms",
+        ValueType::Number,
+        "At most the brokers' `transaction.max.timeout.ms`. Default: `900000`",
+    ),
     refused("properties.transactional.id", "transactional ids are made from `sink.transactional-id-prefix`"),
     ignored("properties.key.serializer"),
     ignored("properties.value.serializer"),

@@ -28,7 +28,7 @@ const BOUNDED_MODES: &[&str] =
 const COMMON: &[OptionSpec] = &[
     SESSION_ZONE,
     option("connector", ValueType::Text, "The name of the connector"),
-    option("topic", ValueType::Text, "Topic names, separated by `;`"),
+    option("topic", ValueType::Text, "Names, separated by `;`"),
     option("key.format", ValueType::Text, "The format of the key"),
     option(
         "key.fields-prefix",
@@ -41,13 +41,17 @@ const COMMON: &[OptionSpec] = &[
         ValueType::OneOf(&["ALL", "EXCEPT_KEY"]),
         "Whether the value has the key columns",
     ),
-    option("scan.bounded.mode", ValueType::OneOf(BOUNDED_MODES), "Where to stop"),
-    option("scan.bounded.specific-offsets", ValueType::Text, "The offsets to stop at"),
-    option("scan.bounded.timestamp-millis", ValueType::Number, "The time to stop at"),
+    option("scan.bounded.mode", ValueType::OneOf(BOUNDED_MODES), "Where to stop. Default: `unbounded`"),
+    option(
+        "scan.bounded.specific-offsets",
+        ValueType::Text,
+        "Such as `partition:0,offset:42;partition:1,offset:300`",
+    ),
+    option("scan.bounded.timestamp-millis", ValueType::Number, "For the mode `timestamp`"),
     option(
         "scan.topic-partition-discovery.interval",
         ValueType::Duration,
-        "How often to look for new partitions",
+        "`0 ms` disables discovery. Default: `5 min`",
     ),
     option(
         "scan.malformed-records",
@@ -57,12 +61,16 @@ const COMMON: &[OptionSpec] = &[
     option("scan.dead-letter.topic", ValueType::Text, "The topic for dead letters"),
     option("scan.parallelism", ValueType::Number, NO_EFFECT),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
-    option("sink.delivery-guarantee", ValueType::OneOf(GUARANTEES), "How often a row may be written"),
+    option(
+        "sink.delivery-guarantee",
+        ValueType::OneOf(GUARANTEES),
+        "The older `sink.semantic` overrides it. Default: `at-least-once`",
+    ),
     option("sink.transactional-id-prefix", ValueType::Text, "Required for `exactly-once`"),
     option(
         "sink.restore.unknown-transactions",
         ValueType::OneOf(&["fail", "assume-committed"]),
-        "What to do with a transaction that has left no trace",
+        "`assume-committed` is for [old savepoints](#old-savepoints). Default: `fail`",
     ),
 ];
 
@@ -70,13 +78,17 @@ const KAFKA: &[OptionSpec] = &[
     option("format", ValueType::Text, "Another name for `value.format`"),
     option("topic-pattern", ValueType::Text, "Instead of `topic`: a regex that matches whole names"),
     option("key.fields", ValueType::Text, "The key columns, separated by `;`"),
-    option("scan.startup.mode", ValueType::OneOf(STARTUP_MODES), "Where to start"),
-    option("scan.startup.specific-offsets", ValueType::Text, "The offsets to start at"),
-    option("scan.startup.timestamp-millis", ValueType::Number, "The time to start at"),
+    option("scan.startup.mode", ValueType::OneOf(STARTUP_MODES), "Where to start. Default: `group-offsets`"),
+    option(
+        "scan.startup.specific-offsets",
+        ValueType::Text,
+        "Such as `partition:0,offset:42;partition:1,offset:300`",
+    ),
+    option("scan.startup.timestamp-millis", ValueType::Number, "For the mode `timestamp`"),
     option(
         "sink.partitioner",
         ValueType::OneOf(&["default", "fixed", "round-robin"]),
-        "How records are spread over partitions",
+        "The default hashes keys as the Java client does. Default: `default`",
     ),
     option("sink.semantic", ValueType::OneOf(GUARANTEES), "The older name of `sink.delivery-guarantee`"),
 ];

@@ -32,11 +32,23 @@ use crate::{
 };
 
 const FILE_OPTIONS: &[OptionSpec] = &[
-    option(PATH, ValueType::Text, "The folder of a trained model's versions, or an ONNX file"),
-    option(REFRESH_INTERVAL, ValueType::Duration, "How often a streaming job looks for a new version"),
+    option(
+        PATH,
+        ValueType::Text,
+        "The folder. All JobManagers and workers must reach it, so write it in full for a lasting model. \
+         Default: see below",
+    ),
+    option(
+        REFRESH_INTERVAL,
+        ValueType::Duration,
+        "How often a stream looks for a new version; 0 is never. Default: 1 min",
+    ),
 ];
-const TRAINED_OPTIONS: &[OptionSpec] =
-    &[option(VERSIONS_RETAINED, ValueType::Number, "How many versions are kept")];
+const TRAINED_OPTIONS: &[OptionSpec] = &[option(
+    VERSIONS_RETAINED,
+    ValueType::Number,
+    "To go back to an earlier version, delete the later files. Default: 5",
+)];
 
 /// The connector of all models, whatever their provider.
 #[derive(Debug)]

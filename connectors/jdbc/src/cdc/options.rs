@@ -37,19 +37,27 @@ const CHUNK_ROWS: u64 = 8096;
 const POSTGRES_SETTINGS: &str =
     "-c DateStyle=ISO -c extra_float_digits=3 -c bytea_output=hex -c row_security=off";
 
+const NAME_DOC: &str = "Names, or regular expressions, except for PostgreSQL's database. Required";
+const MODE_DOC: &str = "`latest-offset` starts without a snapshot. MySQL also has `earliest-offset`, \
+    `specific-offset` and `timestamp`, and PostgreSQL `committed-offset`. Default: `initial`";
+
 const SHARED_OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
-    option("hostname", ValueType::Text, "The server's name or address"),
-    option("port", ValueType::Number, "The server's port"),
-    option("username", ValueType::Text, "The user, who needs the right to replicate"),
+    option("hostname", ValueType::Text, "The server and the login. Required"),
+    option("port", ValueType::Number, "The server's port. Default: 3306 or 5432"),
+    option("username", ValueType::Text, "The server and the login. Required"),
     option("password", ValueType::Text, "The user's password"),
-    option("table-name", ValueType::Text, "The table, or a regular expression for several"),
-    option(CHUNK_SIZE, ValueType::Number, "The most rows that one query of the snapshot reads"),
-    option("connection.max-retry-timeout", ValueType::Duration, "How long to retry connecting"),
+    option("table-name", ValueType::Text, NAME_DOC),
+    option(CHUNK_SIZE, ValueType::Number, "The most rows in a chunk. Default: `8096`"),
+    option(
+        "connection.max-retry-timeout",
+        ValueType::Duration,
+        "How long to wait for the server, or for a slot that is in use. Default: `60 s`",
+    ),
     option(
         "debezium.snapshot.mode",
         ValueType::OneOf(&["initial", "never", "schema_only", "no_data"]),
-        "All but `initial` mean `latest-offset`",
+        "Without `scan.startup.mode`, all values but `initial` mean `latest-offset`",
     ),
     option("connect.timeout", ValueType::Duration, NO_EFFECT),
     option("connect.max-retries", ValueType::Number, NO_EFFECT),
@@ -79,36 +87,53 @@ const SHARED_OPTIONS: &[OptionSpec] = &[
 ];
 
 const MYSQL_OPTIONS: &[OptionSpec] = &[
-    option("database-name", ValueType::Text, "The database, or a regular expression for several"),
+    option("database-name", ValueType::Text, NAME_DOC),
     option(
         MODE,
         ValueType::OneOf(&["initial", "latest-offset", "earliest-offset", "specific-offset", "timestamp"]),
-        "Where a job without state starts",
+        MODE_DOC,
     ),
-    option(FILE, ValueType::Text, "The binlog file to start in"),
-    option(OFFSET, ValueType::Number, "The position in that file"),
-    option(GTIDS, ValueType::Text, "The transactions to start after"),
-    option(TIMESTAMP, ValueType::Number, "The time to start at, in epoch milliseconds"),
-    option("server-id", ValueType::Text, "The id as a replica. Of a range, the first is taken"),
-    option("server-time-zone", ValueType::Text, "The zone in which a `TIMESTAMP` is read as a local time"),
-    option(WITHOUT_TRIGGERS, ValueType::Text, "Other tables, for which sessions may log statements"),
+    option(FILE, ValueType::Text, "MySQL: the place in the binlog to start at"),
+    option(OFFSET, ValueType::Number, "MySQL: the place in the binlog to start at"),
+    option(GTIDS, ValueType::Text, "MySQL: the transactions to start after"),
+    option(TIMESTAMP, ValueType::Number, "MySQL: the job starts with the first transaction of that second"),
+    option("server-id", ValueType::Text, "MySQL: the id as a replica. Default: random"),
+    option(
+        "server-time-zone",
+        ValueType::Text,
+        "MySQL: the zone of a `timestamp` that is declared as a local time. It is needed if the system's \
+         zone has daylight saving time. Default: the server's",
+    ),
+    option(
+        WITHOUT_TRIGGERS,
+        ValueType::Text,
+        "MySQL: other tables for which sessions may log statements, such as `percona.checksums`, with \
+         commas between them",
+    ),
 ];
 
 const POSTGRES_OPTIONS: &[OptionSpec] = &[
-    option("database-name", ValueType::Text, "The database"),
-    option("schema-name", ValueType::Text, "The schema, or a regular expression for several"),
+    option("database-name", ValueType::Text, NAME_DOC),
+    option("schema-name", ValueType::Text, "PostgreSQL: a name or a regular expression. Default: `public`"),
+    option(MODE, ValueType::OneOf(&["initial", "latest-offset", "committed-offset"]), MODE_DOC),
     option(
-        MODE,
-        ValueType::OneOf(&["initial", "latest-offset", "committed-offset"]),
-        "Where a job without state starts",
+        "slot.name",
+        ValueType::Text,
+        "PostgreSQL: the replication slot, whose plugin is always `pgoutput`. `debezium.slot.name` is \
+         another name. Default: by the job's id",
     ),
-    option("slot.name", ValueType::Text, "The replication slot"),
     option("debezium.slot.name", ValueType::Text, "The same as `slot.name`"),
-    option(PUBLICATION, ValueType::Text, "The publication"),
+    option(
+        PUBLICATION,
+        ValueType::Text,
+        "PostgreSQL: it is created or extended if needed, unless `debezium.publication.autocreate.mode` is \
+         `disabled`. Default: `thalweg`",
+    ),
     option(
         "changelog-mode",
         ValueType::OneOf(&["all", "upsert"]),
-        "`upsert` needs no `REPLICA IDENTITY FULL`",
+        "`upsert` is for PostgreSQL's default replica identity. The job then stores each row. It takes one \
+         table, whose key is neither deferrable nor rounded by its declared type. Default: `all`",
     ),
     option(
         AUTOCREATE,

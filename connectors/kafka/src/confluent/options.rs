@@ -29,20 +29,24 @@ const BEARER_SOURCE: &str = "bearer-auth.credentials-source";
 macro_rules! options_of {
     ($format:literal) => {
         &[
-            option(concat!($format, ".url"), ValueType::Text, "The schema registry's URLs, separated by `,`"),
+            option(
+                concat!($format, ".url"),
+                ValueType::Text,
+                "The registry's URLs, separated by `,`. Required",
+            ),
             option(
                 concat!($format, ".subject"),
                 ValueType::Text,
-                "The subject to register under and to infer from",
+                "The subject to register under and to infer from. Default: `TOPIC-value` or `TOPIC-key`",
             ),
-            option(concat!($format, ".schema"), ValueType::Text, "The Avro schema to write and to read with"),
-            option(concat!($format, ".schema-registry.url"), ValueType::Text, "An older name of `url`"),
             option(
-                concat!($format, ".schema-registry.subject"),
+                concat!($format, ".schema"),
                 ValueType::Text,
-                "An older name of `subject`",
+                "The schema to write. When reading, it gives defaults and aliases",
             ),
-            option(concat!($format, ".schema-registry.schema"), ValueType::Text, "An older name of `schema`"),
+            option(concat!($format, ".schema-registry.url"), ValueType::Text, "Older names"),
+            option(concat!($format, ".schema-registry.subject"), ValueType::Text, "Older names"),
+            option(concat!($format, ".schema-registry.schema"), ValueType::Text, "Older names"),
             // Their names make these two options secrets, so a lasting table holds them encrypted.
             option(
                 concat!($format, ".basic-auth.credentials-source"),
@@ -53,33 +57,30 @@ macro_rules! options_of {
             option(
                 concat!($format, ".basic-auth.user-info"),
                 ValueType::Text,
-                "The login, as `user:password`",
+                "`user:password`. The optional `basic-auth.credentials-source` is `USER_INFO` or `URL`",
             ),
-            option(concat!($format, ".bearer-auth.token"), ValueType::Text, "The bearer token"),
+            option(
+                concat!($format, ".bearer-auth.token"),
+                ValueType::Text,
+                "A token. The optional `bearer-auth.credentials-source` is `STATIC_TOKEN`",
+            ),
             option(
                 concat!($format, ".ssl.truststore.location"),
                 ValueType::Text,
-                "The trusted authorities: JKS, PKCS12 or PEM",
+                "JKS, PKCS12 or PEM. The trust store replaces the system's",
             ),
             option(
                 concat!($format, ".ssl.keystore.location"),
                 ValueType::Text,
-                "The client's key store: JKS, PKCS12 or PEM",
+                "JKS, PKCS12 or PEM. The trust store replaces the system's",
             ),
-            option(
-                concat!($format, ".ssl.truststore.password"),
-                ValueType::Text,
-                "The password of the trust store",
-            ),
-            option(
-                concat!($format, ".ssl.keystore.password"),
-                ValueType::Text,
-                "The password of the key store",
-            ),
+            option(concat!($format, ".ssl.truststore.password"), ValueType::Text, "The store's password"),
+            option(concat!($format, ".ssl.keystore.password"), ValueType::Text, "The store's password"),
             option(
                 concat!($format, ".properties.auto.register.schemas"),
                 ValueType::Bool,
-                "Whether a sink may register its schema",
+                "With `false`, a sink looks its schema up and needs only read access. Other `properties` \
+                 are refused. Default: `true`",
             ),
             refused(
                 concat!($format, ".properties"),

@@ -19,36 +19,50 @@ use thalweg_plan::model::{CONCURRENCY, TIMEOUT};
 use crate::predictor::declared_columns;
 
 const NO_TOKENIZER: &str = "Thalweg does not count tokens; shorten the text with `LEFT`";
+const PASSED_ON: &str = "Passed on. `stop` is a comma-separated list. Default: the server's";
 
 pub const OPTIONS: &[OptionSpec] = &[
-    option("endpoint", Text, "The URL, which ends with `/chat/completions` or `/embeddings`"),
+    option("endpoint", Text, "The full URL, ending in `/chat/completions` or `/embeddings`. Required"),
     option("api-key", Text, "Sent as a bearer token"),
-    option("model", Text, "The server's name for the model"),
-    option("system-prompt", Text, "The system message of each chat"),
-    option("temperature", Text, "The randomness of the answer"),
-    option("top-p", Text, "The probability mass from which tokens are drawn"),
-    option("presence-penalty", Text, "The penalty for tokens that have occurred"),
-    option("stop", Text, "Comma-separated sequences that end the answer"),
-    option("max-tokens", Number, "The longest answer"),
-    option("seed", Number, "Asks the server for repeatable answers"),
+    option("model", Text, "The server's name for the model. Required"),
+    option("system-prompt", Text, "The system message of each chat. Default: `You are a helpful assistant.`"),
+    option("temperature", Text, PASSED_ON),
+    option("top-p", Text, PASSED_ON),
+    option("presence-penalty", Text, PASSED_ON),
+    option("stop", Text, PASSED_ON),
+    option("max-tokens", Number, PASSED_ON),
+    option("seed", Number, PASSED_ON),
     option("n", OneOf(&["1"]), "The number of answers for a row"),
-    option("response-format", OneOf(&["text", "json_object"]), "The form of the answer"),
-    option("dimension", Number, "The length of an embedding"),
+    option("response-format", OneOf(&["text", "json_object"]), PASSED_ON),
+    option("dimension", Number, PASSED_ON),
     refused("max-context-size", NO_TOKENIZER),
     refused("context-overflow-action", NO_TOKENIZER),
     option(
         "error-handling-strategy",
         OneOf(&["RETRY", "FAILOVER", "IGNORE"]),
-        "What follows a failed request",
+        "After a failed request, `FAILOVER` fails the task, and `IGNORE` gives NULL where Flink drops the \
+         row. Default: `RETRY`",
     ),
-    option("retry-num", Number, "The most retries of a request"),
-    option("retry-fallback-strategy", OneOf(&["FAILOVER", "IGNORE"]), "What follows the last retry"),
-    option("max-completion-tokens", Number, "The longest answer, for models that refuse `max-tokens`"),
-    option("requests-per-minute", Number, "The rate limit of each worker"),
-    option("request-timeout", ValueType::Duration, "The longest wait for one response"),
-    option("batch-size", Number, "The most texts in one request for embeddings"),
-    option(TIMEOUT, ValueType::Duration, "The longest time for a request with its retries"),
-    option(CONCURRENCY, Number, "The most open requests of each subtask"),
+    option("retry-num", Number, "The most retries of a request. Default: 100"),
+    option(
+        "retry-fallback-strategy",
+        OneOf(&["FAILOVER", "IGNORE"]),
+        "It applies after the last retry, and to failures that are not retried. Default: `FAILOVER`",
+    ),
+    option("max-completion-tokens", Number, PASSED_ON),
+    option("requests-per-minute", Number, "Per worker, including retries. Default: no limit"),
+    option("request-timeout", ValueType::Duration, "For one response. Default: 1 min"),
+    option(
+        "batch-size",
+        Number,
+        "Texts per embedding request, up to 2048. Default: 32, or 1 if errors are ignored",
+    ),
+    option(
+        TIMEOUT,
+        ValueType::Duration,
+        "For a request with its retries, without waits for the rate limit. Default: 3 min",
+    ),
+    option(CONCURRENCY, Number, "Open requests per subtask, up to 2048. Default: 10"),
 ];
 
 /// The limit of OpenAI's API for the texts in one request. It serves for the open requests too.

@@ -26,16 +26,20 @@ use crate::random::{Sequence, fraction, mix};
 
 /// The per-column options, written as `fields.<column>.<name>`.
 pub const COLUMN_OPTIONS: &[OptionSpec] = &[
-    option("kind", ValueType::OneOf(&["random", "sequence"]), "How values are generated"),
-    option("min", ValueType::Text, "The smallest random number"),
-    option("max", ValueType::Text, "The largest random number"),
-    option("start", ValueType::Text, "The first value of a sequence"),
-    option("end", ValueType::Text, "The last value of a sequence"),
-    option("length", ValueType::Number, "The length of strings, bytes, arrays and maps"),
-    option("var-len", ValueType::Bool, "Vary the length from 1 to `length`"),
-    option("null-rate", ValueType::Text, "The fraction of NULL values"),
-    option("max-past", ValueType::Duration, "How far before 2024-01-01 timestamps may be"),
-    option("seed", ValueType::Number, "The random seed"),
+    option("kind", ValueType::OneOf(&["random", "sequence"]), "How values are generated. Default: `random`"),
+    option("min", ValueType::Text, "Bounds of random numbers. Default: the type's range"),
+    option("max", ValueType::Text, "Bounds of random numbers. Default: the type's range"),
+    option("start", ValueType::Text, "Inclusive bounds, required for a sequence"),
+    option("end", ValueType::Text, "Inclusive bounds, required for a sequence"),
+    option(
+        "length",
+        ValueType::Number,
+        "Length of strings and bytes. For arrays, maps and multisets the default is 3. Default: 100",
+    ),
+    option("var-len", ValueType::Bool, "Vary the length from 1 to `length`. Default: `false`"),
+    option("null-rate", ValueType::Text, "Fraction of NULL values. Default: 0"),
+    option("max-past", ValueType::Duration, "How far before 2024-01-01 timestamps may be. Default: 365 days"),
+    option("seed", ValueType::Number, "The column's random seed. Default: 0"),
 ];
 
 /// The default string length, the same as in Flink.

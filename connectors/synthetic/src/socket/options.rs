@@ -14,11 +14,23 @@ const CONNECTOR: &str = "socket";
 
 pub const OPTIONS: &[OptionSpec] = &[
     option("connector", ValueType::Text, "The name of the connector"),
-    option("hostname", ValueType::Text, "The server to connect to"),
-    option("port", ValueType::Number, "The server's TCP port"),
-    option("byte-delimiter", ValueType::Number, "The byte that ends a record"),
-    option("format", ValueType::Text, "The format of a record"),
-    option("scan.malformed-records", ValueType::OneOf(&["fail", "skip"]), "What to do with bad input"),
+    option(
+        "hostname",
+        ValueType::Text,
+        "An [allowed](../operations/security.md#hosts-that-jobs-may-name) server. Required",
+    ),
+    option(
+        "port",
+        ValueType::Number,
+        "An [allowed](../operations/security.md#hosts-that-jobs-may-name) server. Required",
+    ),
+    option("byte-delimiter", ValueType::Number, "The byte that ends a record. Default: 10"),
+    option("format", ValueType::Text, "`csv`, `json`, `raw`, `avro` or `debezium-json`. Required"),
+    option(
+        "scan.malformed-records",
+        ValueType::OneOf(&["fail", "skip"]),
+        "What to do with bad input. Default: `fail`, or `skip` with `ignore-parse-errors`",
+    ),
     SESSION_ZONE,
 ];
 

@@ -21,6 +21,3 @@ start_until 'Job ID' "thalweg sql -e $(printf %q "$example")"
 eventually says 'Ada.3.50' totals
 mysql_client 'UPDATE manual_cdc.orders SET price = 5 WHERE id = 2'
 eventually says 'Ada.6.50' totals
-
-login="'hostname' = 'db', 'username' = 'alice', 'database-name' = 'd', 'table-name' = 't'"
-options_exist "'connector' = 'mysql-cdc', $login" "'connector' = 'postgres-cdc', $login"

@@ -5,5 +5,3 @@ for document in 2026-01/_source/home_2026-01-31 2026-02/_source/home_2026-02-01;
   curl "$MANUAL_OPENSEARCH/visits-$document"
 done >"$output"
 prints '"visitors":12' '"visitors":7'
-
-options_exist "'connector' = 'elasticsearch-6', 'hosts' = 'http://search:9200', 'index' = 'i', 'document-type' = 't'"

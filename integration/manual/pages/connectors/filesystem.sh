@@ -14,5 +14,3 @@ rows 'SELECT id, amount FROM landing LIMIT 1' 1,9.50
 run 'CREATE TABLE hourly'
 sql "INSERT INTO hourly VALUES (1, 9.50, '2026-01-31', '12');"
 rows 'SELECT * FROM hourly' 1,9.50,2026-01-31,12
-
-options_exist "'connector' = 'filesystem', 'path' = '/data', 'format' = 'csv'"

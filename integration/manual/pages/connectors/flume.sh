@@ -19,5 +19,3 @@ eventually compgen -G "$ROOT/flume/web/dt=monday/FlumeData.*[0-9]"
 
 run 'CREATE TABLE archive'
 rows 'SELECT dt, line FROM archive' 'monday,"cart,monday.log"'
-
-options_exist "'connector' = 'flume', 'port' = '41414', 'format' = 'json'"

@@ -5,5 +5,3 @@ rows 'SELECT CHAR_LENGTH(player.name), CARDINALITY(player.cards) FROM hands LIMI
 run 'CREATE TABLE events'
 rows 'SELECT event_type, COUNT(*) FROM (SELECT event_type FROM events LIMIT 50) GROUP BY event_type' 0,1 1,3 2,46
 run 'CREATE TABLE scores'
-
-options_exist "'connector' = '"{datagen,nexmark,print}"'" "'connector' = 'socket', 'format' = 'csv'"

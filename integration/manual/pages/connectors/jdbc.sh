@@ -12,5 +12,3 @@ rows 'SELECT * FROM customers' 1,Ada,2026-01-31 2,Grace,2026-02-01
 run 'INSERT OVERWRITE customers'
 run 'CREATE CATALOG pg'
 table Edsger
-
-options_exist "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://db:5432/manual', 'table-name' = 'customers'"

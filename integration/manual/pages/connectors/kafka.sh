@@ -11,6 +11,3 @@ table 1,9.99
 run 'CREATE TABLE totals'
 sql 'INSERT INTO totals VALUES (7, 1);'
 start_until '\+I \| +7 \| +1 ' "thalweg sql -i $session -e 'SELECT * FROM totals'"
-
-options_exist "'connector' = 'kafka', 'topic' = 'clicks', 'format' = 'json',
-  'properties.bootstrap.servers' = 'broker1:9092', 'properties.group.id' = 'manual'"

@@ -1,6 +1,6 @@
 //! Checks the names, defaults and values of the engine's options in prose and tables.
 //!
-//! Options of tables are checked by the fixtures of the connectors' pages.
+//! Options of tables are checked by the test `option_tables` of the crate `thalweg`.
 
 use anyhow::{Result, ensure};
 use thalweg_graph::options::{self, KNOWN, KnownOption};
