@@ -52,7 +52,7 @@ hbase            | services |  3 | services 3 hbase::             | hbase javac 
 opensearch       | services |  4 | services 3 opensearch::        | opensearch curl openssl | $harness
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 cdc              | services |  8 | services 2 cdc::               | mysql postgres openssl | $harness
-mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector option_tables::mongodb ; all_drivers services 3 mongodb:: | mongodb openssl | $harness docs/connectors/mongodb.md
+mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector option_tables::mongodb guarantees_page:: ; all_drivers services 3 mongodb:: | mongodb openssl | $harness docs/connectors/mongodb.md
 oracle-db        | services | 20 | all_drivers unit_tests jdbc ; all_drivers services 1 oracle_db:: | oracle postgres openssl | $harness
 event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
