@@ -282,6 +282,10 @@ sim: ### Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints e
 sim-schedules: ### Simulates two years of 1,000 schedules for SEEDS=200 (or FROM..TO).
 	@$(RUN) --command "" cargo_in sim run -- --calendar $(or $(SEEDS),200) "$$ARGS"
 
+.PHONY: sim-sharing
+sim-sharing: ### Simulates the sharing of slots for 2,000 seeds, and among 200 queues on 5,000 workers.
+	@THALWEG_SHARING_SCALE=25 $(MAKE) --no-print-directory test ARGS="--lib resource_manager::tests::simulation -- --nocapture"
+
 .PHONY: fuzz
 fuzz: ### Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...", FORMATS=1, SANITIZER=address).
 	@FORMATS=$(FORMATS) SANITIZER=$(SANITIZER) $(RUN) --command c++ fuzz $(or $(TIME),60) $(TARGETS)
@@ -388,8 +392,5 @@ gateway-tools:
 .PHONY: peers
 peers: ### Installs DuckDB and Polars for comparison into the cache.
 	$(call venv,$(PEERS),-r integration/benchmarks/scripts/requirements.txt)
-
-.PHONY: duckdb
-duckdb: peers
 
 include integration/make/bench.mk

@@ -11,6 +11,5 @@ trap 'rm -rf "$scratch"' EXIT
 printf '#!/usr/bin/env bash\nexec qemu-aarch64 -L /usr/aarch64-linux-gnu %q "$@"\n' "$(readlink -f "$1")" >"$scratch/thalweg"
 chmod +x "$scratch/thalweg"
 "$repository/examples/run.sh" "$scratch/thalweg"
-# The emulated times must not be kept as a benchmark's.
-THALWEG_CACHE=$scratch "$2" -B "$repository/integration/benchmarks/scripts/tpch.py" "$scratch/thalweg" --scale 0.01 --rounds 1 >/dev/null
+"$2" -B "$repository/integration/benchmarks/scripts/tpch.py" "$scratch/thalweg" --scale 0.01 --rounds 1 --memory-mb 0 >/dev/null
 echo "The build for aarch64 runs the example, and gives the right answers to TPC-H."

@@ -1,4 +1,4 @@
-"""Starts a cluster, and builds the commands of the Java clients, for the gateway's tests and benchmark."""
+"""Starts a cluster, and builds the commands of the Java clients, for the gateway's tests."""
 
 import json
 import os
@@ -68,7 +68,7 @@ def wait_until(what: str, holds: Callable[[], object]) -> None:
 
 
 @contextmanager
-def running(command: Sequence[str], folder: Path) -> Iterator[subprocess.Popen[bytes]]:
+def running(command: Sequence[str], folder: Path) -> Iterator[None]:
     """Runs a server that logs into `folder`, and reads its configuration there."""
     (folder / "config.yaml").touch()
     environment = {**os.environ, "FLINK_CONF_DIR": str(folder), "XDG_STATE_HOME": str(folder)}
@@ -77,18 +77,16 @@ def running(command: Sequence[str], folder: Path) -> Iterator[subprocess.Popen[b
         subprocess.Popen(command, stdout=log, stderr=log, env=environment) as server,
     ):
         try:
-            yield server
+            yield
         finally:
             server.terminate()
 
 
 @contextmanager
-def cluster(thalweg: str, folder: Path, *options: str) -> Iterator[tuple[int, int]]:
-    """Runs a JobManager with one worker of two slots. Yields its port and its process id."""
+def cluster(thalweg: str, folder: Path, *options: str) -> Iterator[int]:
+    """Runs a JobManager with one worker of two slots. Yields its port."""
     port = free_port()
     given = [f"rest.port={port}", "taskmanager.numberOfTaskSlots=2", f"io.tmp.dirs={folder}", *options]
-    with running(
-        [thalweg, "jobmanager", "--workers", "1", *(f"-D{option}" for option in given)], folder
-    ) as server:
+    with running([thalweg, "jobmanager", "--workers", "1", *(f"-D{option}" for option in given)], folder):
         wait_until("the worker", lambda: rest(port, "/v1/overview")["slots-total"])
-        yield port, server.pid
+        yield port

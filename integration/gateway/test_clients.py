@@ -36,7 +36,7 @@ ENDLESS = "CREATE TABLE endless (n INT) WITH ('connector' = 'datagen', 'rows-per
 def setUpModule():
     global PORT, TOKEN
     folder = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
-    PORT, _ = unittest.enterModuleContext(cluster(os.environ["THALWEG"], folder))
+    PORT = unittest.enterModuleContext(cluster(os.environ["THALWEG"], folder))
     TOKEN = rest(PORT, "/v1/tokens", {"role": "submit"})["token"]
 
 

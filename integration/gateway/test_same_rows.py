@@ -51,7 +51,7 @@ def setUpModule():
     global PORT
     folder = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
     warehouse = f"table.warehouse.dir={folder}/warehouse"
-    PORT, _ = unittest.enterModuleContext(cluster(os.environ["THALWEG"], folder, warehouse))
+    PORT = unittest.enterModuleContext(cluster(os.environ["THALWEG"], folder, warehouse))
     os.environ["THALWEG_BINARY"] = os.environ["THALWEG"]
 
 

@@ -17,7 +17,7 @@ def setUpModule():
     global PORT, FOLDER, TOKENS
     FOLDER = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
     warehouse = f"table.warehouse.dir={FOLDER}/data/%user"
-    PORT, _ = unittest.enterModuleContext(cluster(os.environ["THALWEG"], FOLDER, warehouse))
+    PORT = unittest.enterModuleContext(cluster(os.environ["THALWEG"], FOLDER, warehouse))
     TOKENS = {name: create_token(PORT, name) for name in ("ada", "bob")}
     rules = FOLDER / "rules.yaml"
     rules.write_text(json.dumps({"modify": "", "users": [{"who": "*", "paths": [f"{FOLDER}/data"]}]}))
@@ -114,7 +114,7 @@ class WarehouseTest(unittest.TestCase):
     def test_with_impersonation_only_the_owner_replaces_a_table(self):
         folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
         options = [f"table.warehouse.dir={folder}/%user", "security.impersonation.enabled=true"]
-        port, _ = self.enterContext(cluster(os.environ["THALWEG"], folder, *options))
+        port = self.enterContext(cluster(os.environ["THALWEG"], folder, *options))
         ada = self.connect(port, "ada", create_token(port, "ada"))
         bob = self.connect(port, "bob", create_token(port, "bob"))
         save(ada, "owned", n=[1])

@@ -5,15 +5,14 @@ It starts a metastore and Spark, which need Java.
 
 import argparse
 import re
-import statistics
 import uuid
 from pathlib import Path
 from string import Template
 
-from bench import SPARK_TIMEOUT_S, spark_cpu_s, spark_goal, start_spark
+from bench import SPARK_TIMEOUT_S, report, spark_cpu_s, start_spark
 from engines import Engines, parser, tpch_data
 from harness import create_catalog
-from report import print_table, record
+from report import record
 
 import services
 
@@ -51,8 +50,8 @@ def run_thalweg(args: argparse.Namespace, raw: str, database: str) -> dict[str, 
     return {name: engines.thalweg(setup + text).cpu_s for name, text in scripts(raw, database).items()}
 
 
-def check_rows(spark: services.Spark, ours: str, theirs: str) -> int:
-    """Returns the number of rows. Exits unless Spark reads the same rows from both tables, and some."""
+def check_rows(spark: services.Spark, ours: str, theirs: str) -> None:
+    """Exits unless Spark reads the same rows from both tables, and some."""
     # JSON includes the names of the columns, and tells which of them is NULL.
     checksum = "sum(CAST(xxhash64(to_json(struct(*))) AS DECIMAL(20)))"
     query = f"SELECT count(*) n, {checksum} checksum FROM {{}}".format
@@ -60,11 +59,10 @@ def check_rows(spark: services.Spark, ours: str, theirs: str) -> int:
     found, expected = both.to_pylist()
     if found != expected or not found["n"]:
         raise SystemExit(f"`{ours}` and `{theirs}` differ or are empty: {found} and {expected}")
-    return int(found["n"])
 
 
 def main() -> None:
-    arguments = parser(__doc__, rounds=3)
+    arguments = parser(__doc__, rounds=1)
     arguments.add_argument("--scale", type=float, default=1, help="of the TPC-H tables that the scripts read")
     arguments.add_argument("--dialect", choices=["hive", "spark"], default="hive")
     args = arguments.parse_args()
@@ -79,24 +77,11 @@ def main() -> None:
     for number in range(args.rounds):
         own.append(run_thalweg(args, raw, f"{raw}_thalweg{number}"))
         peer.append(run_spark(spark, raw, f"{raw}_spark{number}"))
-    rows = {name: check_rows(spark, f"{raw}_thalweg0.{name}", f"{raw}_spark0.{name}") for name in names}
+    for name in names:
+        check_rows(spark, f"{raw}_thalweg0.{name}", f"{raw}_spark0.{name}")
     spark.kill()
-    own_s = {name: statistics.median(night[name] for night in own) for name in names}
-    peer_s = {name: statistics.median(night[name] for night in peer) for name in names}
-    results = [(name, rows[name], own_s[name], peer_s[name]) for name in names]
-    results.append(("total", sum(rows.values()), sum(own_s.values()), sum(peer_s.values())))
-    what = f"{len(names)} nightly scripts over ORC at scale factor {args.scale:g}"
-    print_table(
-        what,
-        f"CPU seconds with {args.threads} threads, medians of {args.rounds} interleaved rounds. Thalweg's are of "
-        "a whole process for each script. Spark's are of one session that has already run all scripts once.",
-        ["script", "rows written", "Thalweg", "Spark", "Spark's ratio"],
-        (
-            [name, f"{count:,}", f"{ours:.2f}", f"{theirs:.2f}", f"{theirs / ours:.1f}"]
-            for name, count, ours, theirs in results
-        ),
-    )
-    record("night", [spark_goal(f"CPU of {what}", sum(own_s.values()), sum(peer_s.values()))])
+    rounds = {name: [(ours[name], theirs[name]) for ours, theirs in zip(own, peer)] for name in names}
+    record("night", args.binary, [report("Nightly HiveQL scripts over ORC", args, rounds)])
 
 
 if __name__ == "__main__":

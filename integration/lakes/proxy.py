@@ -3,7 +3,6 @@
 import contextlib
 import socket
 import threading
-import time
 from dataclasses import dataclass, field
 
 # What only the request of a commit contains.
@@ -30,9 +29,6 @@ class Proxy:
         self._losses: list[Loss] = []
         self._sockets: set[socket.socket] = set()
         self._sent = bytearray()
-        # The time between requests and their answers, for a client that makes one request at a time.
-        self.server_time_s = 0.0
-        self._forwarded_at = 0.0
         self._flowing = threading.Event()
         self._flowing.set()
         threading.Thread(target=self._accept, daemon=True).start()
@@ -112,7 +108,6 @@ class Proxy:
                 else:
                     unanswered.append(loss)
             self._flowing.wait()
-            self._forwarded_at = time.perf_counter()
             server.sendall(data)
             before = (before + data)[-256:]
 
@@ -122,9 +117,6 @@ class Proxy:
                 if unanswered:
                     unanswered[0].happened.set()
                     break
-                now = time.perf_counter()
-                self.server_time_s += now - self._forwarded_at
-                self._forwarded_at = now
                 client.sendall(data)
         _shut_down(client, server)
 

@@ -15,21 +15,19 @@ help-bench:
 bins: fallback
 	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) --profile $(PROFILE) --bins
 
-.PHONY: bench
-bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
-	$(FOR_CPU) $(CARGO_SH) bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
-	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
-
+# Those that record rows, in the order of the summary table.
+BENCHMARKS := etl tpch cluster tpcds h2o clickbench warehouse sites functions python-functions \
+  hdfs s3 lakes night yarn-spark databases cdc streams state programs ml graphs \
+  latency startup shared schedules failover recovery yarn-startup yarn-locality yarn-scale mesos kubernetes
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse sites skew $(if $(NEXMARK),flink) streams kafka tables hdfs s3 databases state programs ml graphs gateway lakes
 
-.PHONY: bench-goals
-bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
-	rm -f "$(THALWEG_CACHE)"/bench/goal-*.json
-	for name in $(GOALS); do $(MAKE) --no-print-directory bench-$$name PROFILE=$(PROFILE) ARGS=; done
-	$(PEERS_PYTHON) integration/benchmarks/scripts/report.py
+.PHONY: bench
+bench: ## Runs all benchmarks of the summary table, also after one has failed, and then bench-table.
+	$(MAKE) --no-print-directory --keep-going --jobs 1 $(addprefix bench-,$(BENCHMARKS) table) PROFILE=$(PROFILE) ARGS=
+
+.PHONY: bench-table
+bench-table: ## Prints the recorded rows. If they are complete and of one build, writes them into the docs and the README.
+	@python3 -B integration/benchmarks/scripts/report.py $(BENCHMARKS)
 
 .PHONY: bench-etl
 bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
@@ -44,23 +42,12 @@ bench-python-functions: bins peers ## Measures Python functions over 10 M rows, 
 	$(PEERS_PYTHON) integration/benchmarks/scripts/python_functions.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tpch
-bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
-	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
-
-.PHONY: bench-cluster
-bench-cluster: bins peers ## Runs TPC-H at SCALES="1 10" on two workers, pipelined and blocking, beside embedded mode (ARGS="--rounds 1").
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	for scale in $(or $(SCALES),1 10); do \
-	  folder=$$($(PEERS_PYTHON) integration/benchmarks/scripts/tpch_answers.py $$scale); \
-	  for mode in PIPELINED BLOCKING; do \
-	    $(BENCH) cluster --scale $$scale --folder "$$folder" -D execution.batch-shuffle-mode=ALL_EXCHANGES_$$mode \
-	      --json "$(THALWEG_CACHE)/bench/cluster-$$scale-$$mode.json" $(ARGS); \
-	  done; \
-	done
+bench-tpch: bins peers ## Runs TPC-H at scale factor 10, also in 512 MB, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tpcds
-bench-tpcds: bins peers ## Runs TPC-DS at SCALES="1" beside DuckDB, and compares the answers (ARGS=--help).
-	for scale in $(or $(SCALES),1); do $(PEERS_PYTHON) integration/benchmarks/scripts/tpcds.py "$(THALWEG)" --scale $$scale $(ARGS) || exit; done
+bench-tpcds: bins peers ## Runs TPC-DS at scale factors 1 and 10, beside DuckDB (ARGS=--help).
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tpcds.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-h2o
 bench-h2o: bins peers ## Runs groupings and joins of the H2O benchmark's shapes, beside DuckDB and Polars (ARGS=--help).
@@ -79,16 +66,9 @@ bench-sites: bins ## Runs ORC, Avro, small files, and nested, wide and long SQL,
 	$(call venv,$(THALWEG_CACHE)/site-peers,-r integration/benchmarks/scripts/requirements.txt -r integration/benchmarks/scripts/site-requirements.txt)
 	"$(THALWEG_CACHE)/site-peers/bin/python" -B integration/benchmarks/scripts/sites.py "$(THALWEG)" $(ARGS)
 
-.PHONY: bench-skew
-bench-skew: bins peers ## Times the tasks of joins in which one key has half of the rows, on four slots (ARGS=--help).
-	$(PEERS_PYTHON) integration/benchmarks/scripts/skew.py "$(THALWEG)" $(ARGS)
-
 .PHONY: bench-shared
-bench-shared: bins ## Runs streams, a batch job, schedules and five users on one cluster, then simulates large ones (ARGS=--help).
-	python3 -B integration/benchmarks/scripts/shared.py "$(THALWEG)" $(ARGS)
-	@# The simulation has its own clock, so it reuses the build of `make test`.
-	THALWEG_SHARING_SCALE=25 $(MAKE) --no-print-directory test PROFILE=dev \
-	  ARGS="--lib resource_manager::tests::simulation -- --nocapture"
+bench-shared: bins ## Runs streams, a batch job, schedules and five users on one cluster.
+	python3 -B integration/benchmarks/scripts/shared.py "$(THALWEG)"
 
 .PHONY: bench-growth
 bench-growth: bins peers ## Fails if an operator's time grows much faster than its rows (ARGS=--help).
@@ -96,16 +76,8 @@ bench-growth: bins peers ## Fails if an operator's time grows much faster than i
 
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
-	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)"
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)" --scale 1 --memory-mb 0
 	$(PEERS_PYTHON) integration/benchmarks/scripts/functions.py "$(THALWEG)" --only Operator
-
-.PHONY: bench-tpch-memory
-bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
-	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch_memory.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-flink
-bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/benchmarks/scripts/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
 
 .PHONY: bench-streams
 bench-streams: bins ## Runs Nexmark's queries on a real Kafka beside Flink, at full speed and in real time (ARGS=--help).
@@ -117,22 +89,13 @@ bench-cdc: bins ## Captures the changes of MySQL and PostgreSQL beside Flink CDC
 	$(call venv,$(THALWEG_CACHE)/stream-clients,-r integration/benchmarks/scripts/stream-requirements.txt)
 	"$(THALWEG_CACHE)/stream-clients/bin/python" -B integration/benchmarks/scripts/cdc.py "$(THALWEG)" $(ARGS)
 
-.PHONY: bench-kafka
-bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/benchmarks/scripts/kafka.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-tables
-bench-tables: bins peers ## Reads one of 30,000 partitions on a real HDFS, and watches 10,000 files (ARGS=--help).
-	$(REQUIRE) java mvn curl ss
-	$(PEERS_PYTHON) integration/benchmarks/scripts/tables.py "$(THALWEG)" $(ARGS)
-
 .PHONY: bench-hdfs
 bench-hdfs: bins peers ## Runs TPC-H and scans on a real HDFS, beside a local disk (ARGS=--help).
 	$(REQUIRE) java mvn curl ss
 	$(PEERS_PYTHON) integration/benchmarks/scripts/hdfs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-s3
-bench-s3: bins peers ## Runs TPC-H on a real MinIO, beside a local disk, and counts the requests (ARGS=--help).
+bench-s3: bins peers ## Runs TPC-H on a real MinIO, beside a local disk (ARGS=--help).
 	$(PEERS_PYTHON) integration/benchmarks/scripts/s3.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-databases
@@ -158,7 +121,7 @@ bench-graphs: bins library-peers ## Runs PageRank and components on 20 M edges, 
 	$(LIBRARY_PYTHON) integration/benchmarks/scripts/graphs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-state
-bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
+bench-state: bins peers ## Counts 20 M keys in a stream with 512 MB, beside the backend `lsm` (ARGS=--help).
 	$(PEERS_PYTHON) integration/benchmarks/scripts/state.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-programs
@@ -168,62 +131,76 @@ bench-programs: bins peers ## Runs two programs beside the same jobs in SQL and 
 	  --config profile.release.package.thalweg.opt-level=3
 	$(PEERS_PYTHON) integration/benchmarks/scripts/programs.py "$(THALWEG)" $(ARGS)
 
-.PHONY: bench-web
-bench-web: bins web-tools ## Measures the web page with 5,000 workers, 10,000 jobs and 100 open pages (ARGS="WORKERS JOBS VERTICES").
-	$(REQUIRE) chromium
-	node integration/web/bench.js "$(BENCH)" $(ARGS)
-
-.PHONY: bench-gateway
-bench-gateway: bins gateway-tools ## Measures Flight SQL, and Flink's JDBC driver beside Flink's own gateway (ARGS=--help).
-	PYTHONPATH=integration/benchmarks/scripts "$(THALWEG_CACHE)/gateway-tools/bin/python" -B integration/gateway/bench.py "$(THALWEG)" $(ARGS)
-
 LAKES_PYTHON := PYTHONPATH="$(CURDIR)/integration/benchmarks/scripts:$(CURDIR)/python" $(PEERS_PYTHON)
 
 .PHONY: bench-lakes
-bench-lakes: bins peers ## Runs TPC-H on Hive and Iceberg tables beside Spark, plans large tables, and compacts upserts (ARGS=--help).
+bench-lakes: bins peers ## Runs TPC-H on Hive and Iceberg tables, beside Spark (ARGS=--help).
 	$(LAKES_PYTHON) integration/lakes/bench.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-night
 bench-night: bins peers ## Runs 20 HiveQL scripts over ORC tables beside Spark, and compares their rows (ARGS=--help).
 	$(LAKES_PYTHON) integration/lakes/bench_night.py "$(THALWEG)" $(ARGS)
 
-.PHONY: bench-nexmark
-bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) nexmark --json "$(THALWEG_CACHE)/bench/nexmark.json" $(ARGS)
-
-.PHONY: bench-nexmark-builds
-bench-nexmark-builds: bins peers ## Runs Nexmark's queries beside the binary EARLIER=FILE (ARGS=--help).
-	$(PEERS_PYTHON) integration/benchmarks/scripts/nexmark_builds.py "$(THALWEG)" "$(EARLIER)" $(ARGS)
-
-.PHONY: bench-yarn
-bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
-	$(REQUIRE) strip ip
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	for part in $(or $(PARTS),latency startup scale locality); do \
-	  $(BENCH) yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
-	done
-
 .PHONY: bench-yarn-spark
 bench-yarn-spark: bins peers ## Runs TPC-H at scale factor 10 on a real YARN and HDFS, beside Spark (ARGS=--help).
 	$(REQUIRE) java mvn curl ss
 	$(PEERS_PYTHON) integration/benchmarks/scripts/yarn_spark.py "$(THALWEG)" $(ARGS)
 
+# These run the `bench` binary, and ARGS are the options of its subcommand.
+CLUSTER_ROWS = $(PEERS_PYTHON) integration/benchmarks/scripts/cluster_rows.py "$(THALWEG)" $(@:bench-%=%) $(ARGS)
+
+.PHONY: bench-cluster
+bench-cluster: bins peers ## Runs TPC-H at scale factor 10 on two workers, pipelined and blocking, beside one process.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-latency
+bench-latency: bins peers ## Measures a small query on a warm cluster.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-startup
+bench-startup: bins peers ## Measures the start and the idle memory of a JobManager and a worker.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-schedules
+bench-schedules: bins peers ## Measures the start delay of scheduled runs.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-failover
+bench-failover: bins peers ## Measures the time from a kill of the leader to the next leader.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-recovery
+bench-recovery: bins peers ## Measures how soon a stream with 1 GB of state is back at full speed after it loses a worker.
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-yarn-startup
+bench-yarn-startup: bins peers ## Runs a small application on a real YARN, beside Flink.
+	$(REQUIRE) strip
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-yarn-locality
+bench-yarn-locality: bins peers ## Measures the share of input that is read locally on two hosts (as root).
+	$(REQUIRE) strip ip
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-yarn-scale
+bench-yarn-scale: bins peers ## Starts 300 workers on a real YARN.
+	$(REQUIRE) strip
+	$(CLUSTER_ROWS)
+
+.PHONY: bench-mesos
+bench-mesos: bins peers ## Starts 1,000 workers on the test master's agents.
+	$(REQUIRE) strip
+	$(CLUSTER_ROWS)
+
 .PHONY: bench-kubernetes
-bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) kubernetes --json "$(THALWEG_CACHE)/bench/kubernetes.json"
+bench-kubernetes: bins peers ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).
+	$(CLUSTER_ROWS)
 
 .PHONY: drill-yarn
 drill-yarn: bins ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
 	$(REQUIRE) strip
 	$(BENCH) yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
-
-.PHONY: bench-mesos
-bench-mesos: bins ## Starts TASKS=1000 workers on the test master's agents, and measures time and the leader's CPU.
-	$(REQUIRE) strip
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) mesos scale --tasks $(or $(TASKS),1000) --json "$(THALWEG_CACHE)/bench/mesos-scale.json"
 
 .PHONY: drill-mesos
 drill-mesos: bins ## Injects faults of tasks, agents and the test master under a batch and a stream (ROUNDS=20, SEED=...).
@@ -251,12 +228,6 @@ drill-quorum: bins ## Injects 100 random faults into a quorum and its workers ov
 drill-network: bins ## Injects 100 random network partitions, kills, pauses and restarts (as root; SEED=...).
 	$(REQUIRE) java mvn curl ip
 	$(BENCH) network --faults 100 $(if $(SEED),--seed $(SEED))
-
-.PHONY: bench-schedules
-bench-schedules: bins ## Measures the start delay of scheduled runs, and 50,000 schedules with a million past runs.
-	$(BENCH) schedules delay
-	$(BENCH) schedules delay --waiting 10000
-	$(BENCH) schedules scale
 
 .PHONY: drill-schedules
 drill-schedules: bins ## Kills leaders under 100 scheduled runs a minute, for 10 minutes (SEED=...).

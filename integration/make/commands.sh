@@ -79,8 +79,6 @@ mypy() {
   # These run in the environments of their services, which have the packages that they import.
   "$python_tools/mypy" --strict --ignore-missing-imports --allow-subclassing-any --cache-dir "$python_tools/../cache" \
     integration/services/{mongodb,oracle,spark}
-  MYPYPATH=integration/benchmarks/scripts "$python_tools/mypy" --strict --ignore-missing-imports --cache-dir "$python_tools/../cache" \
-    integration/gateway/bench.py
   # Tests need no annotations.
   MYPYPATH=integration/benchmarks/scripts:python "$python_tools/mypy" --strict --ignore-missing-imports --follow-imports silent \
     --exclude /test_ --cache-dir "$python_tools/../cache" integration/lakes integration/night

@@ -1,4 +1,4 @@
-//! Loads the Nexmark tables and queries from `integration/nexmark` for tests and benchmarks.
+//! Loads the Nexmark tables and queries from `integration/nexmark` for tests.
 
 use std::{fs, path::PathBuf};
 
@@ -7,9 +7,6 @@ use anyhow::{Context as _, Result};
 use crate::checkout;
 
 const QUERIES: u32 = 24;
-
-/// The name of an extra query, not part of Nexmark, that reads all columns of all events.
-pub const ALL_COLUMNS: &str = "events";
 
 /// Returns the query names, `q0` to `q23`.
 pub fn queries() -> impl Iterator<Item = String> {

@@ -230,15 +230,6 @@ impl Cluster {
         token.into_iter().chain(tls_options).collect()
     }
 
-    /// Returns the total size of the files in a member's Raft directory.
-    pub fn member_folder_bytes(&self, index: usize) -> Result<u64> {
-        let mut bytes = 0;
-        for entry in fs::read_dir(self.folder.path().join(format!("member{}", index + 1)))? {
-            bytes += entry?.metadata()?.len();
-        }
-        Ok(bytes)
-    }
-
     /// Starts an extra worker on `host` and returns its index. Use [`Self::wait_for_workers`] to wait until
     /// it has registered.
     pub fn add_worker(&self, host: &str) -> Result<usize> {
@@ -359,11 +350,6 @@ impl Cluster {
     /// Like [`Self::put`], with POST.
     pub async fn post(&self, path: &str, body: &Value) -> Result<()> {
         self.send(Method::POST, path, body).await
-    }
-
-    /// Like [`Self::put`], with PATCH.
-    pub async fn patch(&self, path: &str, body: &Value) -> Result<()> {
-        self.send(Method::PATCH, path, body).await
     }
 
     async fn send(&self, method: Method, path: &str, body: &Value) -> Result<()> {

@@ -11,7 +11,6 @@
 #![forbid(unsafe_code)]
 
 pub mod job_manager;
-pub mod bench;
 
 pub use access::{Login, Role};
 pub use artifact_store::SharedArtifacts;

@@ -12,7 +12,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.request
 from collections import Counter
 from collections.abc import Iterator
@@ -24,19 +23,13 @@ import psutil
 from cdc_databases import DATABASES, SEED_ROWS, Database, changes
 from engines import JAVA, SERVICES, Engines, parser
 from measure import run
-from report import Goal, print_table, record
-from service import running
+from report import compared, print_table, record
 from stream_paced import cpu_s
-from stream_topics import TICKS_PER_SECOND, Topics
 
 COLUMNS = "id BIGINT, account BIGINT, amount DECIMAL(12, 2), note STRING"
 SAMPLE = "SELECT id, account, amount, note, {} FROM orders WHERE MOD(id, 1000) = 0"
 PRINTED = re.compile(r"([+-])[IUD]\[(.*)\]$")
 TIMEOUT_S = 1800
-FACTOR_MIN = 5
-PEAK_MB_MAX = 512
-RATE = 2000
-LATENCY_MS_MAX = 500
 
 
 class Job:
@@ -84,20 +77,16 @@ class Bench:
     rows: int
     changes: int
 
-    def script(self, options: str, sink: str, query: str) -> Path:
+    def script(self, options: str) -> Path:
         statements = [
             f"""CREATE TABLE orders ({COLUMNS}, created TIMESTAMP(3), PRIMARY KEY (id) NOT ENFORCED)
                 WITH ({self.database.options}{options})""",
-            f"CREATE TABLE copied {sink}",
-            f"INSERT INTO copied {query}",
+            f"CREATE TABLE copied ({COLUMNS}, created STRING) WITH ('connector' = 'print')",
+            f"INSERT INTO copied {SAMPLE.format('CAST(created AS STRING)')}",
         ]
         file = self.work / "script.sql"
         file.write_text("\n;\n".join(statements))
         return file
-
-    def printing(self, options: str) -> Path:
-        sink = f"({COLUMNS}, created STRING) WITH ('connector' = 'print')"
-        return self.script(options, sink, SAMPLE.format("CAST(created AS STRING)"))
 
     def options(self) -> list[str]:
         return [
@@ -142,7 +131,7 @@ class Bench:
 
     def thalweg(self) -> tuple[float, float, float]:
         """Returns the CPU seconds of both parts, the start included, and the peak memory."""
-        with self.started(self.thalweg_command(self.printing(""))) as job:
+        with self.started(self.thalweg_command(self.script(""))) as job:
             return *self.round(job, 0), job.peak_mb()
 
     def flink(self) -> tuple[float, float, float]:
@@ -151,7 +140,7 @@ class Bench:
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         java = [*JAVA, "-Xmx8g", "-XX:+UseParallelGC", f"-Djava.io.tmpdir={self.work}", "-cp", f"{jars}/*"]
-        first = self.printing(self.database.flink_options)
+        first = self.script(self.database.flink_options)
         # The slot of the first job stays.
         second = self.work / "second.sql"
         second.write_text(first.read_text().replace("'slot.name' = 'bench'", "'slot.name' = 'second'"))
@@ -162,40 +151,6 @@ class Bench:
             job.await_rows([])
             return *self.round(job, cpu_s(job.process)), job.peak_mb()
 
-    def large_transaction(self) -> float:
-        """Returns Thalweg's peak memory while one transaction updates every row."""
-        with self.started(self.thalweg_command(self.printing(""))) as job:
-            self.await_table(job)
-            self.follow(job, "UPDATE orders SET amount = amount + 1;")
-            return job.peak_mb()
-
-    def latencies(self, topics: Topics, seconds: int) -> list[float]:
-        """Returns the percentiles in ms from sending a transaction until Kafka has each of its rows."""
-        topic = topics.create()
-        sink = f"""(id BIGINT, account BIGINT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'upsert-kafka',
-            'topic' = '{topic}', 'key.format' = 'json', 'value.format' = 'json',
-            'properties.bootstrap.servers' = '{topics.servers}')"""
-        script = self.script(
-            ", 'scan.startup.mode' = 'latest-offset'", sink, "SELECT id, account FROM orders"
-        )
-        rows = RATE // TICKS_PER_SECOND
-        with self.started(self.thalweg_command(script)), self.database.session() as session:
-            begun = time.time()
-            # The job starts in the first third, and the last third lets the measured rows arrive.
-            for tick in range(3 * seconds * TICKS_PER_SECOND):
-                time.sleep(max(0, begun + tick / TICKS_PER_SECOND - time.time()))
-                first = tick * rows % self.rows
-                update = f"SET account = {-tick - 1} WHERE id BETWEEN {first} AND {first + rows - 1}"
-                print(f"UPDATE orders {update};", file=session.stdin)
-        delays = []
-        for arrived, value in topics.drain(topic):
-            sent_s = (-json.loads(value)["account"] - 1) / TICKS_PER_SECOND if value else 0
-            if seconds <= sent_s < 2 * seconds:
-                delays.append((arrived - begun - sent_s) * 1000)
-        if len(delays) != seconds * RATE:
-            raise SystemExit(f"Kafka has {len(delays)} of {seconds * RATE} changes")
-        return statistics.quantiles(delays, n=100)
-
 
 def cancel(jobs: str) -> None:
     """Cancels the only job of Flink's REST API."""
@@ -205,63 +160,42 @@ def cancel(jobs: str) -> None:
     opener.open(urllib.request.Request(f"{jobs}/{job['id']}", method="PATCH")).close()
 
 
-def measure(bench: Bench, topics: Topics, rounds: int, seconds: int) -> tuple[list[str], list[Goal]]:
-    name = bench.database.name
+def measure(bench: Bench, rounds: int) -> list[list[float]]:
+    """Returns the medians of Thalweg's figures and of Flink's."""
     costs = []
     for number in range(1, rounds + 1):
         costs.append((bench.thalweg(), bench.flink()))
-        print(f"{name}, round {number}: {costs[-1]}", file=sys.stderr)
-    own, flink = ([statistics.median(part) for part in zip(*engine)] for engine in zip(*costs))
-    factor = sum(flink[:2]) / sum(own[:2])
-    large_mb = bench.large_transaction()
-    percentiles = bench.latencies(topics, seconds)
-    p99 = percentiles[98]
-    peak_mb = max(own[2], large_mb)
-    line = [
-        name,
-        *("{:.1f} + {:.1f} / {:.0f}".format(*cost) for cost in (own, flink)),
-        f"{factor:.1f}",
-        f"{large_mb:.0f}",
-        f"{percentiles[49]:.0f} / {p99:.0f}",
-    ]
-    return line, [
-        Goal(f"CDC of {name}, CPU", f">= {FACTOR_MIN} times", f"{factor:.1f}", "Flink", factor >= FACTOR_MIN),
-        Goal(f"CDC of {name}, peak", f"<= {PEAK_MB_MAX} MB", f"{peak_mb:.0f} MB", "", peak_mb <= PEAK_MB_MAX),
-        Goal(f"CDC of {name}, p99", f"< {LATENCY_MS_MAX} ms", f"{p99:.0f} ms", "", p99 < LATENCY_MS_MAX),
-    ]
+        print(f"{bench.database.name}, round {number}: {costs[-1]}", file=sys.stderr)
+    return [[statistics.median(part) for part in zip(*engine)] for engine in zip(*costs)]
 
 
 def main() -> None:
-    arguments = parser(__doc__, rounds=3)
+    arguments = parser(__doc__, rounds=1)
     add = arguments.add_argument
     add("--databases", nargs="+", choices=DATABASES, default=list(DATABASES))
     add("--rows", type=int, default=5_000_000, help="of the table [default: %(default)s]")
     add("--changes", type=int, default=1_000_000, help="after the snapshot [default: %(default)s]")
-    add("--seconds", type=int, default=20, help="in which the latency is measured [default: %(default)s]")
     args = arguments.parse_args()
     if args.rows <= 0 or args.rows % SEED_ROWS:
         arguments.error(f"the rows must be a positive multiple of {SEED_ROWS}")
     lines = []
-    goals = []
-    with running("kafka") as broker:
-        for name in args.databases:
-            with DATABASES[name]() as database, tempfile.TemporaryDirectory() as folder:
-                database.fill(args.rows)
-                bench = Bench(
-                    Engines(args.binary, args.threads), database, Path(folder), args.rows, args.changes
-                )
-                line, reached = measure(bench, Topics(broker["bootstrap"]), args.rounds, args.seconds)
-                lines.append(line)
-                goals += reached
+    cases = {}
+    engines = Engines(args.binary, args.threads)
+    for name in args.databases:
+        with DATABASES[name]() as database, tempfile.TemporaryDirectory() as folder:
+            database.fill(args.rows)
+            own, flink = measure(Bench(engines, database, Path(folder), args.rows, args.changes), args.rounds)
+        lines.append([database.name, *("{:.1f} + {:.1f} / {:.0f}".format(*cost) for cost in (own, flink))])
+        cases[f"{database.name} snapshot"] = own[0], flink[0]
+        cases[f"{database.name} changes"] = own[1], flink[1]
     print_table(
         "Change data capture",
         f"CPU s of a snapshot of {args.rows:,} rows + of {args.changes:,} changes / peak MB, medians of "
-        f"{args.rounds} rounds. Then Thalweg's peak MB for one transaction of all rows, and its p50 / p99 in ms "
-        f"until Kafka has a change, at {RATE:,} a second.",
-        ["", "Thalweg", "Flink CDC", "factor", "one transaction", "latency"],
+        f"{args.rounds} rounds.",
+        ["", "Thalweg", "Flink CDC"],
         lines,
     )
-    record("cdc", goals)
+    record("cdc", args.binary, [compared("Change data capture", "Flink CDC", cases)])
 
 
 if __name__ == "__main__":

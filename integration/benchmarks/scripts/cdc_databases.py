@@ -1,7 +1,6 @@
 """Runs the databases whose changes `cdc.py` captures, and makes the statements that change them."""
 
 import os
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -33,11 +32,6 @@ class Database:
 
     def sql(self, statements: str) -> str:
         return run(self.client, statements, {"PGPASSWORD": PASSWORD}).output
-
-    def session(self) -> "subprocess.Popen[str]":
-        """Starts a client that runs each line as it arrives."""
-        env = {**os.environ, "PGPASSWORD": PASSWORD}
-        return subprocess.Popen(self.client, stdin=subprocess.PIPE, text=True, bufsize=1, env=env)
 
     def fill(self, rows: int) -> None:
         numbers = ", ".join(f"({number})" for number in range(SEED_ROWS))

@@ -137,7 +137,7 @@ STATEMENTS = [
         ),
     ),
 ]
-WORKLOAD = Workload("clickbench", "ClickBench shapes", 5_000_000, tables, STATEMENTS, SETUP)
+WORKLOAD = Workload("clickbench", "Queries in the shape of ClickBench", 5_000_000, tables, STATEMENTS, SETUP)
 
 if __name__ == "__main__":
     main(WORKLOAD, __doc__)

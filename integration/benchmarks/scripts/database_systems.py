@@ -4,7 +4,7 @@ import shutil
 import socket
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -44,29 +44,24 @@ def mysql_client(server: dict[str, str], statements: str) -> None:
     run([SERVICES / "mysql/client.sh", server["data"]], statements)
 
 
-def mysql_options(server: dict[str, str], table: str, parameters: str = "") -> str:
+def mysql_options(server: dict[str, str], parameters: str = "") -> str:
     url = f"jdbc:mysql://{server['server']}/shop?sslMode=DISABLED&allowPublicKeyRetrieval=true{parameters}"
-    return f"'connector' = 'jdbc', 'url' = '{url}', 'table-name' = '{table}', {LOGIN}"
-
-
-def running_mysql() -> AbstractContextManager[dict[str, str]]:
-    return running(
-        "mysql", "mysql", "skip-log-bin", "innodb-buffer-pool-size=1G", "innodb-redo-log-capacity=512M"
-    )
+    return f"'connector' = 'jdbc', 'url' = '{url}', 'table-name' = 'orders', {LOGIN}"
 
 
 @contextmanager
 def mysql(_work: Path) -> Iterator[System]:
-    with running_mysql() as server:
+    settings = ("skip-log-bin", "innodb-buffer-pool-size=1G", "innodb-redo-log-capacity=512M")
+    with running("mysql", "mysql", *settings) as server:
         columns = COLUMNS.replace("TIMESTAMP", "DATETIME")
         ddl = f"DROP TABLE IF EXISTS orders; CREATE TABLE orders (id BIGINT PRIMARY KEY, {columns})"
         url = f"mysql://alice:alice-secret@{server['server']}/shop"
         scan = f"connectorx.read_sql({url!r}, 'SELECT * FROM orders', return_type='arrow')"
         yield System(
-            mysql_options(server, "orders"),
+            mysql_options(server),
             lambda: mysql_client(server, ddl),
             {"connectorx": Client("import connectorx", scan=scan)},
-            mysql_options(server, "orders", "&rewriteBatchedStatements=true")
+            mysql_options(server, "&rewriteBatchedStatements=true")
             + ", 'sink.buffer-flush.max-rows' = '5000'",
         )
 

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from statistics import geometric_mean
 
-from database_systems import COLUMNS, SYSTEMS, Client, System, mysql_client, mysql_options, running_mysql
+from database_systems import COLUMNS, SYSTEMS, Client, System
 from engines import JAVA, SERVICES, Engines, parser, tpch_data
 from measure import Cost, run, typical
-from report import Goal, print_table, record
+from report import compared, print_table, record
 
-PEAK_MB_MAX = 512
 ORDERS = """
     SELECT o_orderkey AS id, o_custkey AS customer, o_orderstatus AS status, o_totalprice::DOUBLE AS price,
            o_orderdate::TIMESTAMP_MS AS ordered, o_orderpriority AS priority, o_clerk AS clerk,
@@ -70,12 +70,14 @@ class Bench:
         return cost
 
     def flink(self, statements: list[str]) -> Cost:
-        """Returns what the statements take beyond reading the input, in a JVM that has read the input before."""
+        """Returns what the statements take beyond reading the input, in the third job of a JVM."""
         jars = run([SERVICES / "flink/jars.sh", SERVICES / "flink/databases/pom.xml"]).output.strip()
         reading = self.writing("csv", BLACKHOLE)
         has_input = statements[0] == reading[0]
         scripts = [self.work / f"{number}.sql" for number in range(3)]
-        for script, content in zip(scripts, (reading, reading, statements)):
+        # A write cannot warm the JVM up, since the table must be empty.
+        warm_up = reading if has_input else statements
+        for script, content in zip(scripts, (warm_up, reading, statements)):
             script.write_text("\n;\n".join(content))
         java = [*JAVA, f"-Djava.io.tmpdir={self.work}", "-cp", f"{jars}/*", f"{SERVICES}/flink/RunTimed.java"]
         process = run([*java, f"parallelism.default={self.engines.threads}", *scripts])
@@ -108,39 +110,14 @@ class Bench:
         return cases
 
 
-def large_copy(engines: Engines, rows: int, work: Path) -> Goal:
-    """Copies a MySQL table to Parquet with default settings."""
-    with running_mysql() as server:
-        print(f"filling MySQL with {rows:,} rows", file=sys.stderr)
-        statements = """
-            SET cte_max_recursion_depth = 100000;
-            CREATE TABLE seed AS WITH RECURSIVE s (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 99999)
-            SELECT n FROM s;
-            CREATE TABLE events (id BIGINT PRIMARY KEY, account INT, amount DECIMAL(10, 2), name VARCHAR(20));"""
-        for first in range(0, rows, 100_000):
-            statements += f"INSERT INTO events SELECT {first} + n, n, n / 100, CONCAT('user-', n) FROM seed;"
-        mysql_client(server, statements)
-        cost = engines.thalweg(f"""
-            CREATE TABLE events WITH ({mysql_options(server, "events")});
-            CREATE TABLE saved WITH ('connector' = 'filesystem', 'path' = '{work}/events', 'format' = 'parquet')
-            AS SELECT * FROM events;""")
-    totals = engines.duckdb(f"SELECT COUNT(*), SUM(id) FROM '{work}/events/*.parquet'").output.strip()
-    if totals != f"{rows},{rows * (rows - 1) // 2}":
-        raise SystemExit(f"the copy has the count and the sum {totals}")
-    print(
-        f"\n{rows:,} rows from MySQL to Parquet: {cost.cpu_s:.1f} CPU s, {cost.wall_s:.0f} s, {cost.peak_mb:.0f} MB"
-    )
-    what = f"Memory of copying {rows:,} rows from MySQL"
-    return Goal(what, f"<= {PEAK_MB_MAX} MB", f"{cost.peak_mb:.0f} MB", "", cost.peak_mb <= PEAK_MB_MAX)
-
-
 def main() -> None:
-    arguments = parser(__doc__, rounds=3)
+    arguments = parser(__doc__, rounds=1)
     arguments.add_argument("--systems", default=",".join(SYSTEMS))
     arguments.add_argument("--rows", type=int, default=1_000_000, help="at most 1,500,000")
-    arguments.add_argument("--copied-millions", type=int, default=50, help="the large copy; 0 leaves it out")
     args = arguments.parse_args()
-    engines, lines, goals = Engines(args.binary, args.threads), [], []
+    engines = Engines(args.binary, args.threads)
+    lines = []
+    results: dict[str, dict[str, tuple[float, float]]] = {"scan": {}, "write": {}}
     with tempfile.TemporaryDirectory(prefix="thalweg-databases-") as folder:
         work, orders = Path(folder), ORDERS.format(tpch_data(1), args.rows)
         copies = f"COPY given TO '{work}/given.parquet'; COPY given TO '{work}/given.csv' (HEADER false);"
@@ -154,15 +131,19 @@ def main() -> None:
                     rounds = [[client() for client in clients.values()] for _ in range(args.rounds)]
                     seconds = {client: typical(costs).cpu_s for client, costs in zip(clients, zip(*rounds))}
                     own = seconds.pop("Thalweg")
-                    ratio, best = own / min(seconds.values()), min(seconds, key=seconds.__getitem__)
+                    best = min(seconds.values())
                     others = ", ".join(f"{client} {cpu_s:.2f}" for client, cpu_s in seconds.items())
-                    lines.append([f"{name}, {case}", f"{own:.2f}", others, f"{ratio:.2f}"])
-                    goals.append(Goal(f"CPU of {name}, {case}", "<= 1", f"{ratio:.2f}", best, ratio <= 1))
+                    lines.append([f"{name}, {case}", f"{own:.2f}", others, f"{own / best:.2f}"])
+                    results[case][name] = own, best
         method = f"{args.rows:,} rows. CPU s, medians of {args.rounds} interleaved rounds."
         print_table("Databases", method, ["", "Thalweg", "Others", "Ratio to the best"], lines)
-        if args.copied_millions:
-            goals.append(large_copy(engines, args.copied_millions * 1_000_000, work))
-    record("databases", goals)
+    titles = {"scan": "Scans of databases, mean", "write": "Writes to databases, ORC and Avro, mean"}
+    rows = [
+        compared(titles[case], "Best client", it, combine=geometric_mean)
+        for case, it in results.items()
+        if it
+    ]
+    record("databases", args.binary, rows)
 
 
 if __name__ == "__main__":

@@ -72,10 +72,6 @@ class Engines:
             connect = f"import duckdb; db = duckdb.connect(); db.execute({script!r})"
             return self.python_query(connect, f"db.execute({query!r}).fetchall()")
 
-    def polars(self, code: str) -> Cost:
-        """Runs Python code in which Polars is `pl`."""
-        return self._python(f"import polars as pl\n{code}")
-
     def polars_query(self, setup: str, rows: str) -> Cost:
         """Runs Python code and then evaluates `rows`. The times are of that alone."""
         return self.python_query(f"import polars as pl\n{setup}", rows)
@@ -85,12 +81,10 @@ class Engines:
             f"SET threads = {self.threads}; SET temp_directory = '{spills}'; SET enable_progress_bar = false;"
         )
 
-    def _python(self, code: str) -> Cost:
-        return run([sys.executable, "-"], code, {"POLARS_MAX_THREADS": str(self.threads)}, self.timeout_s)
-
     def python_query(self, setup: str, query: str) -> Cost:
         """Runs Python code and then evaluates `query`, a list of rows. The times are of that alone."""
-        process = self._python(TIMED.format(setup=setup, query=query))
+        code = TIMED.format(setup=setup, query=query)
+        process = run([sys.executable, "-"], code, {"POLARS_MAX_THREADS": str(self.threads)}, self.timeout_s)
         times, _, output = process.output.partition("\n")
         cpu_s, wall_s = map(float, times.split())
         return replace(process, cpu_s=cpu_s, wall_s=wall_s, output=output)

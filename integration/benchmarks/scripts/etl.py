@@ -6,12 +6,14 @@ DuckDB checks that Thalweg's files hold the rows of the input. Scale factor 1 ne
 import shutil
 import sys
 import tempfile
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
 from engines import Engines, parser, tpch_data
 from measure import Cost, typical
-from report import Goal, print_table, record
+from query_runs import cell
+from report import Cases, compared, print_table, record
 
 COLUMNS = {
     **dict.fromkeys(["l_orderkey", "l_partkey", "l_suppkey"], "BIGINT"),
@@ -103,12 +105,12 @@ class Bench:
     def duckdb(self, case: Case, source: Path, out: Path) -> Cost:
         by = f", PARTITION_BY ({case.partition})" if case.partition else ""
         rows = f"SELECT * FROM read_{case.source}('{source}') {order_by(case)}"
-        return self.engines.duckdb(f"COPY ({rows}) TO '{out}' (FORMAT {case.target}{by})")
+        return self.engines.duckdb_query("SELECT 1", f"COPY ({rows}) TO '{out}' (FORMAT {case.target}{by})")
 
     def polars(self, case: Case, source: Path, out: Path) -> Cost:
         sort = f".sort({list(case.order)})" if case.order else ""
         scan, sink = POLARS_SCANS[case.source].format(source), POLARS_SINKS[case.target].format(out)
-        return self.engines.polars(f"pl.{scan}{sort}.{sink}")
+        return self.engines.polars_query("", f"[[pl.{scan}{sort}.{sink}]]")
 
     def check(self, case: Case, out: Path) -> None:
         """Exits unless the files hold the rows of the input, each file in the case's order."""
@@ -136,29 +138,9 @@ def order_by(case: Case) -> str:
     return f"ORDER BY {', '.join(case.order)}" if case.order else ""
 
 
-def times(cost: Cost) -> str:
-    return f"{cost.cpu_s:.2f} / {cost.wall_s:.2f}"
-
-
-def cells(costs: dict[str, Cost]) -> list[str]:
-    return [f"{times(costs[name])} / {costs[name].peak_mb:.0f}" if name in costs else "-" for name in ENGINES]
-
-
-def ratios(costs: dict[str, Cost]) -> tuple[float, float]:
-    """Compares with whichever peer takes less CPU, and with whichever takes less time."""
-    own, *peers = costs.values()
-    return own.cpu_s / min(peer.cpu_s for peer in peers), own.wall_s / min(peer.wall_s for peer in peers)
-
-
-def goal(name: str, costs: dict[str, Cost]) -> Goal:
-    cpu, wall = ratios(costs)
-    return Goal(
-        what=f"{name}, CPU / wall",
-        goal="<= 1.0 of the better peer",
-        measured=f"{cpu:.2f} / {wall:.2f} ({times(costs['Thalweg'])} s)",
-        peer=", ".join(f"{engine} {times(cost)} s" for engine, cost in costs.items() if engine != "Thalweg"),
-        is_met=max(cpu, wall) <= 1,
-    )
+def beside_better_peer(results: dict[str, dict[str, Cost]], time: Callable[[Cost], float]) -> Cases:
+    times = {name: [*map(time, costs.values())] for name, costs in results.items()}
+    return {name: (own, min(peers)) for name, (own, *peers) in times.items()}
 
 
 def main() -> None:
@@ -174,16 +156,29 @@ def main() -> None:
         cases = [case for case in CASES if not args.only or case.name in args.only]
         results = {case.name: bench.measure(case, args.rounds) for case in cases}
     count = int(engines.duckdb(f"SELECT count(*) FROM '{lineitem}'").output)
-    starts = [engines.thalweg("SELECT 1;"), engines.duckdb("SELECT 1"), engines.polars("")]
-    rows = [[name, *cells(costs), *map("{:.2f}".format, ratios(costs))] for name, costs in results.items()]
+    cpu = beside_better_peer(results, lambda cost: cost.cpu_s)
     print_table(
         "ETL",
         f"{count:,} rows of lineitem, {args.threads} threads, medians of {args.rounds} interleaved rounds. "
-        "CPU s / wall s / peak MB of each process, its start included. The ratios are to the better peer.",
-        ["", *ENGINES, "CPU ratio", "wall ratio"],
-        [*rows, ["start alone", *cells(dict(zip(ENGINES, starts))), "", ""]],
+        "CPU s / wall s / peak MB. Only Thalweg's times include its start.",
+        ["", *ENGINES, "CPU ratio"],
+        (
+            [
+                name,
+                *(cell(results[name][it]) if it in results[name] else "-" for it in ENGINES),
+                f"{own / peer:.2f}",
+            ]
+            for name, (own, peer) in cpu.items()
+        ),
     )
-    record("etl", [goal(name, costs) for name, costs in results.items()])
+    groups = {
+        "CSV and JSON to Parquet": {it.name: cpu[it.name] for it in cases if it.source != "parquet"},
+        "Parquet sorted, partitioned or converted": {
+            it.name: cpu[it.name] for it in cases if it.source == "parquet"
+        },
+        "All these copies, wall time": beside_better_peer(results, lambda cost: cost.wall_s),
+    }
+    record("etl", args.binary, [compared(work, "DuckDB, Polars", it) for work, it in groups.items() if it])
 
 
 if __name__ == "__main__":

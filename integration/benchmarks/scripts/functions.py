@@ -21,17 +21,13 @@ from pathlib import Path
 import duckdb
 from engines import Engines, parser
 from function_cases import FAMILIES, INPUT, SAME, UNMEASURED, Case
-from report import Goal, print_table, record
+from report import compared, print_table, record
 
 DOCS = Path(__file__).resolve().parents[3] / "docs/sql/functions.md"
-RATIO_MAX = 1.5
 SAMPLE_ROWS = 2_000
 # What DuckDB should take for a case. The start of Thalweg, which is subtracted, varies by a few milliseconds.
 TARGET_S = 0.15
 COPIES_MAX = 32
-# One round can be off by half, so a case near the goal gets more rounds, in both engines.
-DOUBTFUL_RATIO = 1.2
-DOUBTFUL_ROUNDS = 4
 OURS, DUCKDB = 0, 1
 
 
@@ -117,22 +113,22 @@ class Bench:
         return time.process_time() - before
 
     def measure(self, families: dict[str, list[Case]], rows: int, rounds: int) -> list[Result]:
-        """Takes the best of the rounds, because noise only adds to CPU time."""
+        """Runs the engines in turn, after a run of DuckDB that warms it up and sizes the input."""
         file, start_s, results = self.generate("input", rows), self.start_s(), []
         for family, case in ((family, case) for family, cases in families.items() for case in cases):
             has_peer = case.duckdb is not None
             once_s = self.duckdb_s(case, self.copies(file, 1)) if has_peer else TARGET_S
             count = min(math.ceil(TARGET_S / once_s), COPIES_MAX) if case.can_repeat else 1
-            folder, ours, theirs = self.copies(file, count), [], [once_s] if has_peer and count == 1 else []
-            for _ in range(max(rounds, DOUBTFUL_ROUNDS)):
+            folder = self.copies(file, count)
+            ours = []
+            theirs = []
+            for _ in range(rounds):
                 ours.append(self.ours_s(case, folder) - start_s)
-                if has_peer and len(theirs) < len(ours):
+                if has_peer:
                     theirs.append(self.duckdb_s(case, folder))
-                if len(ours) >= rounds and not (theirs and min(ours) > DOUBTFUL_RATIO * min(theirs)):
-                    break
-            results.append(
-                Result(family, case.name, rows * count, max(min(ours), 0.001), min(theirs, default=None))
-            )
+            ours_s = max(statistics.median(ours), 0.001)
+            duckdb_s = statistics.median(theirs) if has_peer else None
+            results.append(Result(family, case.name, rows * count, ours_s, duckdb_s))
             print(*results[-1].cells(), file=sys.stderr)
         return results
 
@@ -174,22 +170,8 @@ def check_all_are_named() -> None:
         raise SystemExit(f"Add a case or a reason to function_cases.py for: {', '.join(sorted(missing))}")
 
 
-def goal(results: Sequence[Result]) -> Goal:
-    ratios = {result.name: result.ratio for result in results if result.ratio}
-    above = [name for name, ratio in ratios.items() if ratio > RATIO_MAX]
-    worst = max(ratios, key=ratios.__getitem__)
-    return Goal(
-        what=f"{len(ratios)} functions and operators, CPU",
-        goal=f"each <= {RATIO_MAX} of DuckDB",
-        measured=f"geometric mean {statistics.geometric_mean(ratios.values()):.2f}, {len(above)} above, "
-        f"at most {ratios[worst]:.2f} ({worst})",
-        peer="DuckDB",
-        is_met=not above,
-    )
-
-
 def main() -> None:
-    arguments = parser(__doc__, rounds=1)
+    arguments = parser(__doc__, rounds=3)
     arguments.set_defaults(threads=1)
     arguments.add_argument(
         "--rows", type=int, default=1_000_000, help="of the file, 600 bytes each in TMPDIR"
@@ -217,15 +199,17 @@ def main() -> None:
         results = bench.measure(families, args.rows, args.rounds)
     print_table(
         "Functions and operators",
-        f"CPU-seconds with {args.threads} thread(s), the best of {args.rounds} round(s), and of up to "
-        f"{max(args.rounds, DOUBTFUL_ROUNDS)} while the ratio is above {DOUBTFUL_RATIO}. Each figure includes "
+        f"CPU-seconds with {args.threads} thread(s), medians of {args.rounds} rounds. Each figure includes "
         "the scan and a sum of the results. A dash means that DuckDB has no such function.",
         ["family", "case", "M rows", "Thalweg", "DuckDB", "ratio"],
         (result.cells() for result in results),
     )
     if not args.only:
         print("", *(f"Not measured, {reason}: {names}" for reason, names in UNMEASURED.items()), sep="\n")
-        record("functions", [goal(results)])
+    cases = {it.name.replace("|", "\\|"): (it.ours_s, it.duckdb_s) for it in results if it.duckdb_s}
+    if cases:
+        row = compared("Functions and operators, mean", "DuckDB", cases, combine=statistics.geometric_mean)
+        record("functions", args.binary, [row])
 
 
 if __name__ == "__main__":

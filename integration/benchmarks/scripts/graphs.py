@@ -14,14 +14,13 @@ from pathlib import Path
 
 from engines import Engines, made_once, parser
 from measure import Cost, run, typical, without
-from report import CACHE, Goal, print_table, record
+from report import CACHE, compared, print_table, record
 
 TASKS = {"pagerank": "PageRank", "components": "Connected components"}
 ITERATIONS = 20
 EDGES_PER_VERTEX = 16
 # The sum of the ranks' differences. igraph has no number of iterations, and solves to its own tolerance.
 RANK_DIFFERENCE_MAX = 1e-5
-GRAPHX_RATIO_MIN = 10
 
 # The ends of edges are drawn with degrees of exponent 2.5. One vertex in a hundred is in a cycle of two.
 GENERATE = """
@@ -154,34 +153,14 @@ def difference(task: str, peer: str, scratch: Path) -> float:
     return found
 
 
-def goals(what: str, costs: dict[str, Cost]) -> list[Goal]:
-    own, spark = costs["Thalweg"].cpu_s, costs["GraphX"].cpu_s
-    libraries = {name: costs[name].cpu_s for name in ("igraph", "NetworKit")}
-    return [
-        Goal(
-            what=what,
-            goal="no more CPU than igraph or NetworKit",
-            measured=f"{own:.1f} s",
-            peer=", ".join(f"{name} {cpu_s:.1f} s" for name, cpu_s in libraries.items()),
-            is_met=own <= min(libraries.values()),
-        ),
-        Goal(
-            what=what,
-            goal=f"{GRAPHX_RATIO_MIN} times less CPU than GraphX",
-            measured=f"{own:.1f} s, {spark / own:.0f} times less",
-            peer=f"GraphX {spark:.1f} s",
-            is_met=GRAPHX_RATIO_MIN * own <= spark,
-        ),
-    ]
-
-
 def main() -> None:
     arguments = parser(__doc__, rounds=1)
     arguments.add_argument("--edges", type=int, default=20_000_000)
     arguments.add_argument("--spark-memory", default="8g")
     args = arguments.parse_args()
     edges = made_once(CACHE / "graphs" / f"power-law-{args.edges}", partial(generate, args.edges))
-    reached = []
+    beside_libraries = {}
+    beside_spark = {}
     with tempfile.TemporaryDirectory() as folder:
         scratch = Path(folder)
         engines: dict[str, Engine] = {
@@ -211,8 +190,14 @@ def main() -> None:
                     for name, c in costs.items()
                 ),
             )
-            reached += goals(what, costs)
-    record("graphs", reached)
+            own_s = costs["Thalweg"].cpu_s
+            beside_libraries[task] = own_s, min(costs["igraph"].cpu_s, costs["NetworKit"].cpu_s)
+            beside_spark[task] = own_s, costs["GraphX"].cpu_s
+    rows = [
+        compared("PageRank and components", "NetworKit, igraph", beside_libraries),
+        compared("The same, beside Spark", "GraphX", beside_spark),
+    ]
+    record("graphs", args.binary, rows)
 
 
 if __name__ == "__main__":

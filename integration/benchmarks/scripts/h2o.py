@@ -115,7 +115,7 @@ STATEMENTS = [
     Statement("join4", join("INNER", "medium", "id5")),
     Statement("join5", join("INNER", "big", "id3")),
 ]
-WORKLOAD = Workload("h2o", "H2O shapes", 10_000_000, tables, STATEMENTS, SETUP)
+WORKLOAD = Workload("h2o", "Queries in the shape of H2O", 10_000_000, tables, STATEMENTS, SETUP)
 
 if __name__ == "__main__":
     main(WORKLOAD, __doc__)

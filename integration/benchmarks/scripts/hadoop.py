@@ -1,7 +1,5 @@
 """Runs a real HDFS for a benchmark."""
 
-import json
-import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -19,22 +17,14 @@ class Hdfs:
     """A running HDFS."""
 
     url: str
-    web: str
     data: str
 
     def put(self, local: Path, path: str) -> None:
         """Copies a file or folder with Hadoop's own client, in blocks of the usual size."""
         run([SCRIPTS / "tool.sh", self.data, "dfs", "-Ddfs.blocksize=128m", "-put", local, path])
 
-    def calls(self) -> int:
-        """Returns the number of listings and look-ups that the NameNode has served."""
-        query = "jmx?qry=Hadoop:service=NameNode,name=NameNodeActivity"
-        with urllib.request.urlopen(f"{self.web}/{query}") as answer:
-            (counters,) = json.load(answer)["beans"]
-        return int(counters["GetListingOps"] + counters["FileInfoOps"])
-
 
 @contextmanager
 def running_hdfs() -> Iterator[Hdfs]:
     with running("hadoop", "1") as endpoints:
-        yield Hdfs(endpoints["namenode"], endpoints["web"], endpoints["data"])
+        yield Hdfs(endpoints["namenode"], endpoints["data"])

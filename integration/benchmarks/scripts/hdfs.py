@@ -9,13 +9,13 @@ from pathlib import Path
 from engines import Engines, parser, tpch_data
 from hadoop import running_hdfs
 from measure import Cost, typical
-from query_runs import cell
-from report import Goal, print_table, record
+from query_runs import print_costs
+from report import compared, record
 from tpch_runs import add_arguments, queries
 
-RATIO_MAX = 1.15
 COLUMNS = "l_orderkey BIGINT, l_quantity DECIMAL(15, 2), l_shipdate DATE, l_shipmode STRING, l_comment STRING"
 SCAN = "SELECT SUM(l_orderkey), SUM(l_quantity), MAX(l_shipdate), MIN(l_shipmode), MAX(l_comment) FROM {};"
+LOCAL = "Local disk"
 TEXT_FORMATS = ("csv", "json")
 
 
@@ -25,16 +25,17 @@ def table(name: str, path: str, file_format: str) -> str:
     return f"CREATE TABLE {name} {columns} WITH ({options});"
 
 
-def compare(engines: Engines, scripts: list[str], rounds: int) -> list[Cost]:
+def compare(engines: Engines, scripts: list[str], rounds: int, *options: str) -> list[Cost]:
     """Runs scripts in turn, which must print the same."""
-    costs = list(map(typical, zip(*([engines.thalweg(script) for script in scripts] for _ in range(rounds)))))
+    runs = [[engines.thalweg(script, *options) for script in scripts] for _ in range(rounds)]
+    costs = [*map(typical, zip(*runs))]
     if len({cost.output for cost in costs}) > 1:
         raise SystemExit(f"the answers to `{scripts[0][-200:]}` differ")
     return costs
 
 
 def main() -> None:
-    arguments = parser(__doc__, rounds=5)
+    arguments = parser(__doc__, rounds=3)
     add_arguments(arguments, scale=1)
     args = arguments.parse_args()
     engines, data = Engines(args.binary, args.threads), (args.data or tpch_data(args.scale)).resolve()
@@ -49,40 +50,20 @@ def main() -> None:
         hdfs.put(Path(text), "/text")
         tpch = [
             "".join(table(file.stem, f"{folder}/{file.name}", "parquet") for file in data.glob("*.parquet"))
-            for folder in (data, f"{hdfs.url}/tpch")
+            for folder in (f"{hdfs.url}/tpch", data)
         ]
         all_queries = "".join(query for _, query in queries(args.queries, args.scale))
         cases = {
-            "TPC-H from Parquet": [tables + all_queries for tables in tpch],
-            "Scan of Parquet": [tables + SCAN.format("lineitem") for tables in tpch],
+            "TPC-H": [tables + all_queries for tables in tpch],
+            "Parquet": [tables + SCAN.format("lineitem") for tables in tpch],
         }
         for name in TEXT_FORMATS:
-            folders = (text, f"{hdfs.url}/text")
-            cases[f"Scan of {name.upper()}"] = [
-                table("t", f"{it}/{name}", name) + SCAN.format("t") for it in folders
-            ]
+            folders = (f"{hdfs.url}/text", text)
+            cases[name.upper()] = [table("t", f"{it}/{name}", name) + SCAN.format("t") for it in folders]
         results = {name: compare(engines, scripts, args.rounds) for name, scripts in cases.items()}
-    ratios = {name: remote.cpu_s / local.cpu_s for name, (local, remote) in results.items()}
-    print_table(
-        "Reading from HDFS",
-        f"Whole processes with {args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s "
-        "/ peak MB. The DataNode runs on the same cores, and its CPU time is not counted.",
-        ["", "local", "HDFS", "CPU ratio"],
-        ([name, *map(cell, costs), f"{ratios[name]:.2f}"] for name, costs in results.items()),
-    )
-    worst = max(ratios.values())
-    record(
-        "hdfs",
-        [
-            Goal(
-                "CPU of reading from HDFS",
-                f"<= {RATIO_MAX} of a local disk",
-                f"{worst:.2f}",
-                "",
-                worst <= RATIO_MAX,
-            )
-        ],
-    )
+    scans = dict(print_costs("Reading from HDFS", args, [LOCAL], results))
+    tpch_row = compared("TPC-H from HDFS", LOCAL, {"TPC-H": scans.pop("TPC-H")})
+    record("hdfs", args.binary, [tpch_row, compared("Scans from HDFS", LOCAL, scans)])
 
 
 if __name__ == "__main__":

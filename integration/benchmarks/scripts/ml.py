@@ -15,8 +15,9 @@ from engines import Engines, made_once, parser
 from measure import Cost, run, typical
 from ml_peers import CLUSTERS, FEATURES, K_MEANS_ROUNDS, TOLERANCE, TREES
 from query_runs import cell
-from report import CACHE, Goal, print_table, record
+from report import CACHE, compared, print_table, record
 
+LIBRARIES = "scikit-learn, LightGBM"
 LOSS_RATIO_MAX = 1.01
 # With fewer rows, a quarter of the data would not hold the engine itself.
 MEMORY_MB_MIN = 256
@@ -26,21 +27,21 @@ NO_SPINNING = {"OMP_WAIT_POLICY": "passive", "OPENBLAS_THREAD_TIMEOUT": "4"}
 
 @dataclass(frozen=True)
 class Case:
-    """An algorithm with our options, and the most CPU time that we may take as a ratio of each peer's."""
+    """An algorithm with our options, and the libraries that it is compared with."""
 
     algorithm: str
     options: dict[str, object]
-    ratios_max: dict[str, float]
+    peers: list[str]
 
 
 CASES = [
-    Case("logistic-regression", {"label": "y", "tolerance": TOLERANCE}, {"scikit-learn": 1, "Spark": 0.2}),
+    Case("logistic-regression", {"label": "y", "tolerance": TOLERANCE}, ["scikit-learn", "Spark"]),
     Case(
         "k-means",
         {"clusters": CLUSTERS, "max-iterations": K_MEANS_ROUNDS, "tolerance": 0},
-        {"scikit-learn": 1, "Spark": 0.2},
+        ["scikit-learn", "Spark"],
     ),
-    Case("boosted-trees", {"label": "y", "task": "classification", "max-iterations": TREES}, {"LightGBM": 2}),
+    Case("boosted-trees", {"label": "y", "task": "classification", "max-iterations": TREES}, ["LightGBM"]),
 ]
 
 
@@ -71,14 +72,14 @@ def measure(engines: Engines, case: Case, data: Path, memory_mb: int) -> list[Co
     """Returns the costs of Thalweg, of Thalweg with little memory, and of each peer."""
     limit = f"taskmanager.memory.process.size={memory_mb}mb"
     own = [thalweg(engines, case, data), thalweg(engines, case, data, limit)]
-    return own + [peer(library, case, data, engines.threads) for library in case.ratios_max]
+    return own + [peer(library, case, data, engines.threads) for library in case.peers]
 
 
 def check(case: Case, own: Cost, limited: Cost, peers: list[Cost]) -> None:
     loss = float(own.output)
     if abs(float(limited.output) / loss - 1) > 1e-6:
         raise SystemExit(f"{case.algorithm}: the loss is {loss}, but {limited.output} with little memory")
-    for library, cost in zip(case.ratios_max, peers):
+    for library, cost in zip(case.peers, peers):
         if not 1 / LOSS_RATIO_MAX <= loss / float(cost.output) <= LOSS_RATIO_MAX:
             raise SystemExit(f"{case.algorithm}: the loss is {loss}, but {cost.output} with {library}")
 
@@ -95,24 +96,25 @@ def main() -> None:
     data, engines = made_once(CACHE / "ml" / str(args.rows), make), Engines(args.binary, args.threads)
     data_mb = args.rows * len(FEATURES) * 8 // 2**20
     memory_mb = max(data_mb // 4, MEMORY_MB_MIN)
-    lines, goals = [], []
+    lines = []
+    # By the work and the peer of a row.
+    results: dict[tuple[str, str], dict[str, tuple[float, float]]] = {}
     for case in (case for case in CASES if args.only in (None, case.algorithm)):
         rounds = [measure(engines, case, data, memory_mb) for _ in range(args.rounds)]
         own, limited, *peers = costs = [typical(costs) for costs in zip(*rounds)]
-        for name, cost in zip(["Thalweg", f"Thalweg in {memory_mb} MB", *case.ratios_max], costs):
+        for name, cost in zip(["Thalweg", f"Thalweg in {memory_mb} MB", *case.peers], costs):
             print(f"{case.algorithm}: {name} {cell(cost)}", file=sys.stderr)
             # Spark's peak is that of its Python process alone.
             shown = cell(cost).rpartition(" / ")[0] if name == "Spark" else cell(cost)
             lines.append([case.algorithm, name, shown, f"{float(cost.output):.5f}"])
         check(case, own, limited, peers)
-        what = f"{case.algorithm} on {args.rows / 1e6:g} M rows"
-        for (library, ratio_max), cost in zip(case.ratios_max.items(), peers):
-            ratio = own.cpu_s / cost.cpu_s
-            measured, compared = f"{ratio:.2f} ({own.cpu_s:.1f} s)", f"{library} {cost.cpu_s:.1f} s"
-            goal = f"<= {ratio_max} of {library}"
-            goals.append(Goal(f"{what}, CPU", goal, measured, compared, ratio <= ratio_max))
-        measured, is_met = f"{limited.peak_mb:.0f} MB ({limited.cpu_s:.1f} s)", limited.peak_mb <= memory_mb
-        goals.append(Goal(f"{what}, peak", f"<= {memory_mb} MB", measured, f"data {data_mb} MB", is_met))
+        rows = [
+            ("Training on numbers", LIBRARIES, own, peers[0]),
+            (f"Training in {memory_mb} MB", LIBRARIES, limited, peers[0]),
+            *(("Training without trees", "Spark MLlib", own, spark) for spark in peers[1:]),
+        ]
+        for work, library, ours, theirs in rows:
+            results.setdefault((work, library), {})[case.algorithm] = ours.cpu_s, theirs.cpu_s
     print_table(
         f"Training on {args.rows:,} rows of {len(FEATURES)} doubles",
         f"{args.threads} threads, medians of {args.rounds} interleaved rounds. Times include reading Parquet, "
@@ -120,7 +122,7 @@ def main() -> None:
         ["algorithm", "library", "CPU s / wall s / peak MB", "loss"],
         lines,
     )
-    record("ml", goals)
+    record("ml", args.binary, [compared(work, library, cases) for (work, library), cases in results.items()])
 
 
 if __name__ == "__main__":

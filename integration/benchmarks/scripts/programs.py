@@ -7,13 +7,15 @@ The programs are in examples/programs/benchmark.rs, and Flink's jobs in integrat
 """
 
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
+from statistics import geometric_mean
 
 from engines import JAVA, SERVICES, Engines, parser
 from measure import Cost, run, typical, without
-from report import Goal, print_table, record
+from report import Row, compared, print_table, record
 
 # Scatters the users. It is prime, so `id * STRIDE % keys` visits every key in turn.
 STRIDE = 2_654_435_761
@@ -22,8 +24,8 @@ SPAN_S = 600
 STREAMING = "execution.runtime-mode=STREAMING"
 SQL, BATCHES, ROWS, PROGRAM, FLINK = (
     "SQL",
-    "program, whole batches",
-    "program, row by row",
+    "whole batches",
+    "row by row",
     "program",
     "Flink",
 )
@@ -34,11 +36,6 @@ SELECT `user`, CAST(MINUTE(window_start) AS BIGINT), COUNT(*)
 FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(`at`), INTERVAL '1' MINUTE))
 WHERE url <> '/health'
 GROUP BY `user`, window_start, window_end;
-"""
-# Only makes the clicks.
-SOURCE_SQL = """
-CREATE TABLE nowhere (`user` BIGINT, url STRING, `at` TIMESTAMP(3)) WITH ('connector' = 'blackhole');
-INSERT INTO nowhere SELECT `user`, url, `at` FROM events;
 """
 
 
@@ -84,6 +81,11 @@ class Bench:
         """A run of this size measures what it takes to plan and start a job."""
         return Size(rows=1000 * self.engines.threads, keys=100)
 
+    def in_turn(self, jobs: Mapping[str, Callable[[], Cost]]) -> dict[str, Cost]:
+        """The jobs take turns, so that a slow minute of the machine hits all of them."""
+        rounds = [{name: job() for name, job in jobs.items()} for _ in range(self.rounds)]
+        return {name: typical([it[name] for it in rounds]) for name in jobs}
+
     def thalweg(self, job: str, size: Size, *options: str) -> Cost:
         """Runs statements, or the job of the program `benchmark` that has this name."""
 
@@ -99,8 +101,7 @@ class Bench:
                     cost = self.engines.thalweg(declared + job, *all_options)
                 return replace(cost, output=answer(Path(output)))
 
-        whole, start = (typical([once(it) for _ in range(self.rounds)]) for it in (size, self.few))
-        return without(whole, start)
+        return without(once(size), once(self.few))
 
     def flink(self, job: str, size: Size, heap_mb: int, *options: str) -> Cost:
         classes = run([SERVICES / "flink/programs.sh"]).output.strip()
@@ -145,80 +146,47 @@ def report(title: str, method: str, costs: Mapping[str, Cost]) -> None:
     )
 
 
-def count(bench: Bench, size: Size) -> list[Goal]:
-    # The jobs take turns, so that a slow minute of the machine hits all of them.
-    jobs, once = {SQL: COUNT_SQL, BATCHES: "batches", ROWS: "rows"}, replace(bench, rounds=1)
-    rounds = [{name: once.thalweg(job, size) for name, job in jobs.items()} for _ in range(bench.rounds)]
-    costs = {name: typical([it[name] for it in rounds]) for name in jobs}
-    costs[FLINK] = bench.flink("count", size, 2048)
+def count(bench: Bench, size: Size) -> list[Row]:
+    own = {SQL: COUNT_SQL, BATCHES: "batches", ROWS: "rows"}
+    jobs = {name: partial(bench.thalweg, job, size) for name, job in own.items()}
+    costs = bench.in_turn(jobs | {FLINK: partial(bench.flink, "count", size, 2048)})
     check(costs, costs[SQL].output)
-    sources = {
-        "making the clicks in Thalweg": bench.thalweg(SOURCE_SQL, size),
-        "making the clicks in Flink": bench.flink("source", size, 2048),
-    }
     report(
         "Filter, key by and count per minute",
-        f"{size.rows:,} clicks of {size.keys:,} users at parallelism {bench.engines.threads}. Each job includes "
-        f"making the clicks. Thalweg's figures are medians of {bench.rounds} rounds.",
-        costs | sources,
+        f"{size.rows:,} clicks of {size.keys:,} users at parallelism {bench.engines.threads}. Each job "
+        f"includes making the clicks. Medians of {bench.rounds} interleaved rounds.",
+        costs,
     )
-    cpu_s = {name: cost.cpu_s for name, cost in costs.items()}
-    goals = [
-        Goal(
-            what=f"Count per minute, {name}",
-            goal=f"<= {factor_max:g} times SQL",
-            measured=f"{cpu_s[name] / cpu_s[SQL]:.2f} times",
-            peer=f"SQL {cpu_s[SQL]:.2f} s",
-            is_met=cpu_s[name] <= factor_max * cpu_s[SQL],
-        )
-        for name, factor_max in ((BATCHES, 1.5), (ROWS, 4))
-    ]
-    return goals + [
-        beside_flink(f"Count per minute, {it}", costs[it], costs[FLINK], 8) for it in (BATCHES, ROWS)
-    ]
+
+    def beside(work: str, peer: str) -> Row:
+        cases = {name: (costs[name].cpu_s, costs[peer].cpu_s) for name in (BATCHES, ROWS)}
+        return compared(work, peer, cases, combine=geometric_mean)
+
+    return [beside("Programs that count by window, mean", FLINK), beside("The same, beside our SQL", SQL)]
 
 
-def timers(bench: Bench, size: Size, memory_mb: int) -> list[Goal]:
+def timers(bench: Bench, size: Size, memory_mb: int) -> list[Row]:
     # Two fifths each for the heap and for RocksDB, as Flink divides a TaskManager's memory.
     share_mb = memory_mb * 2 // 5
     rocksdb = ["state.backend.type=rocksdb", f"taskmanager.memory.managed.size={share_mb}m"]
-    costs = {
-        PROGRAM: bench.thalweg("timers", size, f"taskmanager.memory.process.size={memory_mb}m"),
-        FLINK: bench.flink("timers", size, share_mb, *rocksdb),
-    }
+    program = partial(bench.thalweg, "timers", size, f"taskmanager.memory.process.size={memory_mb}m")
+    costs = bench.in_turn({PROGRAM: program, FLINK: partial(bench.flink, "timers", size, share_mb, *rocksdb)})
     sums = (
         "INSERT INTO totals SELECT `user`, SUM(amount) FROM events WHERE MOD(`user`, 997) = 0 GROUP BY `user`"
     )
-    check(costs, replace(bench, rounds=1).thalweg(sums, size, "execution.runtime-mode=BATCH").output)
-    what = f"A value and a timer for {size.keys / 1e6:g} M keys in {memory_mb} MB"
+    check(costs, bench.thalweg(sums, size, "execution.runtime-mode=BATCH").output)
+    what = f"Program with timers for {size.keys / 1e6:g} M keys in {memory_mb} MB"
     report(
         what,
-        f"{size.rows:,} payments, in no order of keys, at parallelism {bench.engines.threads}. Flink keeps values "
-        f"and timers in RocksDB. Thalweg's figures are medians of {bench.rounds} rounds.",
+        f"{size.rows:,} payments, in no order of keys, at parallelism {bench.engines.threads}. Flink keeps "
+        f"values and timers in RocksDB. Medians of {bench.rounds} interleaved rounds.",
         costs,
     )
-    peak = Goal(
-        what=f"{what}, peak",
-        goal=f"< {memory_mb} MB",
-        measured=f"{costs[PROGRAM].peak_mb:.0f} MB",
-        peer=f"Flink {costs[FLINK].peak_mb:.0f} MB",
-        is_met=costs[PROGRAM].peak_mb < memory_mb,
-    )
-    return [beside_flink(what, costs[PROGRAM], costs[FLINK], 5), peak]
-
-
-def beside_flink(what: str, own: Cost, flink: Cost, factor_min: int) -> Goal:
-    return Goal(
-        what=what,
-        goal=f">= {factor_min} times less CPU than Flink",
-        measured=f"{flink.cpu_s / own.cpu_s:.1f} times",
-        peer=f"Flink {flink.cpu_s:.1f} s",
-        is_met=flink.cpu_s >= factor_min * own.cpu_s,
-    )
+    return [compared(what, FLINK, {what: (costs[PROGRAM].cpu_s, costs[FLINK].cpu_s)})]
 
 
 def main() -> None:
-    arguments = parser(__doc__, rounds=3)
+    arguments = parser(__doc__, rounds=1)
     arguments.add_argument("--only", choices=["count", "timers"])
     arguments.add_argument("--clicks", type=int, default=100_000_000)
     arguments.add_argument("--users", type=int, default=10_000, help="of the clicks")
@@ -228,10 +196,12 @@ def main() -> None:
     if args.clicks % args.threads or 2 * args.keys % args.threads:
         arguments.error("the numbers of clicks and of payments must be multiples of --threads")
     bench = Bench(Engines(args.binary, args.threads), args.rounds)
+    rows = []
     if args.only != "timers":
-        record("programs-count", count(bench, Size(args.clicks, args.users)))
+        rows += count(bench, Size(args.clicks, args.users))
     if args.only != "count":
-        record("programs-timers", timers(bench, Size(2 * args.keys, args.keys), args.memory_mb))
+        rows += timers(bench, Size(2 * args.keys, args.keys), args.memory_mb)
+    record("programs", args.binary, rows)
 
 
 if __name__ == "__main__":

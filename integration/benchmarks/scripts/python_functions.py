@@ -13,9 +13,8 @@ from pathlib import Path
 
 from engines import Engines, parser
 from measure import Cost, run, typical
-from report import Goal, print_table, record
+from report import compared, print_table, record
 
-RATIO_MAX = 2.0
 PR_SET_CHILD_SUBREAPER = 36
 
 INPUT = """
@@ -87,7 +86,9 @@ def main() -> None:
     arguments = parser(__doc__, rounds=3)
     arguments.add_argument("--rows", type=int, default=10_000_000)
     given = arguments.parse_args()
-    engines, lines, ratios = Engines(given.binary, given.threads), [], []
+    engines = Engines(given.binary, given.threads)
+    lines = []
+    cases = {}
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "rows.parquet")
         engines.duckdb(INPUT.format(rows=given.rows, file=file))
@@ -111,23 +112,14 @@ def main() -> None:
                 raise SystemExit(f"`{name}` sums up to {found}, and to {expected} with pyarrow alone")
             ratio = ours.cpu_s / alone.cpu_s
             lines.append([name, func_type, f"{ours.cpu_s:.2f}", f"{alone.cpu_s:.2f}", f"{ratio:.2f}"])
-            if func_type == "arrow":
-                ratios.append(ratio)
+            cases[name] = ours.cpu_s, alone.cpu_s
     print_table(
         "Python functions",
         f"{given.rows:,} rows, {given.threads} threads, CPU-seconds, the median of {given.rounds} rounds.",
         ["function", "func_type", "Thalweg", "pyarrow alone", "ratio"],
         lines,
     )
-    measured = f"{min(ratios):.2f} to {max(ratios):.2f} times"
-    goal = Goal(
-        "A vectorised Python function",
-        f"{RATIO_MAX:g} times",
-        measured,
-        "pyarrow alone",
-        max(ratios) <= RATIO_MAX,
-    )
-    record("python-functions", [goal])
+    record("python-functions", given.binary, [compared("Python functions", "pyarrow alone", cases)])
 
 
 if __name__ == "__main__":

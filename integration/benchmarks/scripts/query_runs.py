@@ -1,11 +1,13 @@
 """Runs queries over Parquet files on each engine, and sums up what they take."""
 
+import argparse
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
 from engines import Engines
 from measure import Cost, typical, without
+from report import Cases, print_table
 
 
 @dataclass(frozen=True)
@@ -61,9 +63,18 @@ class Bench:
         return self.engines.polars_query(setup, rows(statement))
 
 
-def total(costs: list[Cost]) -> Cost:
-    cpu_s, wall_s = sum(cost.cpu_s for cost in costs), sum(cost.wall_s for cost in costs)
-    return Cost(cpu_s, wall_s, max(cost.peak_mb for cost in costs))
+def print_costs(
+    title: str, args: argparse.Namespace, peers: list[str], costs: dict[str, list[Cost]]
+) -> Cases:
+    """Takes each query's costs, Thalweg's first. Returns its CPU time beside that of the better peer."""
+    cpu = {name: (own.cpu_s, min(it.cpu_s for it in others)) for name, (own, *others) in costs.items()}
+    print_table(
+        title,
+        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB.",
+        ["", "Thalweg", *peers, "CPU ratio"],
+        ([name, *map(cell, costs[name]), f"{own / peer:.2f}"] for name, (own, peer) in cpu.items()),
+    )
+    return cpu
 
 
 def cell(cost: Cost) -> str:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from local_cluster import call, cluster
-from report import Goal, print_table, record
+from report import Row, figure, print_table, record
 
 WORKERS = 2
 SLOTS_EACH = 4
@@ -35,8 +35,6 @@ BATCH_ROWS_MIN = 1_000_000
 BATCH_ROWS_MAX = 4_000_000_000
 # A job that has not ended this long after the last submission counts as failed.
 OVERTIME_S = 60
-WAIT_S_MAX = 2
-IDLE_MAX = 0.05
 
 STREAM = """
 CREATE TABLE clicks (id INT) WITH ('connector' = 'datagen', 'fields.id.min' = '1', 'fields.id.max' = '1000');
@@ -175,7 +173,8 @@ class Load:
         return outcomes
 
 
-def report(outcomes: dict[str, list[Outcome]], idle_shares: list[float]) -> None:
+def report(outcomes: dict[str, list[Outcome]], idle_shares: list[float]) -> Row:
+    """Prints the waits, and exits if a job was skipped or has failed."""
     failed = {kind: sum(not outcome.is_ok for outcome in some) for kind, some in outcomes.items()}
     lines = []
     for kind, some in outcomes.items():
@@ -189,14 +188,11 @@ def report(outcomes: dict[str, list[Outcome]], idle_shares: list[float]) -> None
         ["", "count", "skipped or failed", "p50", "p95", "max"],
         lines,
     )
-    failures = sum(failed.values())
-    p95 = max(wait_quantile(outcomes[kind], 0.95) for kind in ("short queries", "scheduled runs"))
-    goals = [
-        Goal("Shared cluster: skipped or failed jobs", "0", str(failures), "", failures == 0),
-        Goal("Shared cluster: wait for a slot, p95", f"{WAIT_S_MAX} s", f"{p95:.2f} s", "", p95 < WAIT_S_MAX),
-        Goal("Shared cluster: idle slots", f"{IDLE_MAX:.0%}", f"{idle:.1%}", "", idle < IDLE_MAX),
-    ]
-    record("shared", goals)
+    if failures := sum(failed.values()):
+        raise SystemExit(f"{failures} jobs were skipped or have failed")
+    short = outcomes["short queries"] + outcomes["scheduled runs"]
+    p50, p99 = (figure(1000 * wait_quantile(short, share), "ms") for share in (0.5, 0.99))
+    return Row("Wait for a slot on a shared cluster", f"p50 {p50}", worst=f"p99 {p99}")
 
 
 def main() -> None:
@@ -205,7 +201,8 @@ def main() -> None:
     given = arguments.parse_args()
     with tempfile.TemporaryDirectory() as folder, cluster(given.binary, WORKERS, SLOTS_EACH) as address:
         load = Load(address)
-        report(load.run(Path(folder)), load.idle_shares)
+        row = report(load.run(Path(folder)), load.idle_shares)
+    record("shared", given.binary, [row])
 
 
 if __name__ == "__main__":

@@ -11,12 +11,12 @@ from pathlib import Path
 
 from engines import Engines, made_once, parser
 from measure import Cost, typical, without
-from report import print_table, record
+from report import record
 from sites_statements import BY_PEER, SITES
 from workload import Statement
-from workload_runs import OWN, Result, goals_of
+from workload_runs import OWN, Result, report
 
-MEAN_RATIO_MAX = 0.7
+TITLES = {"ClickHouse": "ORC and Avro", "DuckDB": "Nested, wide and long SQL, small files"}
 SMALL_FILES = 3000
 SMALL_COLUMNS = {"id": "BIGINT", "customer": "BIGINT", "region": "STRING", "weight": "DOUBLE"}
 ORDERS = """(id BIGINT, customer BIGINT, region STRING, status STRING, price DECIMAL(12, 2), weight DOUBLE,
@@ -48,25 +48,13 @@ def main() -> None:
     engines = Engines(args.binary, args.threads)
     tables = _tables(engines)
     start = typical([engines.thalweg("SELECT 1;") for _ in range(9)])
-    goals = []
-    errors = []
+    rows = []
     for peer, statements in BY_PEER.items():
         chosen = [each for each in statements if fnmatchcase(each.name, args.only)]
         results = [_measure(engines, peer, each, tables, start, args.rounds) for each in chosen]
-        what = f"{SITES.title} beside {peer}"
-        method = (
-            f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
-            "without the start of each engine."
-        )
-        print_table(what, method, ["statement", OWN, peer, "CPU ratio"], (each.cells for each in results))
-        goals += goals_of(what, results, MEAN_RATIO_MAX, [peer])
-        errors += [error for result in results for error in result.errors()]
-    for goal in goals:
-        print(f"{goal.what}: {goal.measured}. Goal: {goal.goal}, {'met' if goal.is_met else 'NOT met'}.")
-    if args.only == "*":
-        record(SITES.name, goals)
-    if errors:
-        raise SystemExit("\n".join(errors))
+        if results:
+            rows += report(TITLES[peer], args, results)
+    record(SITES.name, args.binary, rows)
 
 
 def _measure(

@@ -31,7 +31,8 @@ class Usage:
 
     cores: float
     resident_mb: float
-    latency: str
+    # By percentile, if the query writes to Kafka.
+    latencies_ms: dict[str, float]
 
 
 def cpu_s(process: psutil.Process) -> float:
@@ -70,7 +71,7 @@ def measure(jobs: Jobs, query: str, pace: Pace) -> list[Usage]:
     jobs.topics.delete(topic)
     origin = datetime.fromisoformat(json.loads(first)["person"]["dateTime"])
 
-    def latency(engine: str) -> str:
+    def latency(engine: str) -> dict[str, float]:
         delays = []
         for arrived, value in jobs.topics.drain(sinks[engine]):
             age = datetime.fromisoformat(json.loads(value)[BID_TIME_COLUMNS[query]]) - origin
@@ -78,10 +79,10 @@ def measure(jobs: Jobs, query: str, pace: Pace) -> list[Usage]:
             if tick >= warm_ticks:
                 delays.append((arrived - sent[tick]) * 1000)
         percentiles = statistics.quantiles(delays, n=100)
-        return f"{percentiles[49]:.0f} / {percentiles[98]:.0f}"
+        return {"p50": percentiles[49], "p99": percentiles[98]}
 
     return [
-        Usage(cores[n], resident[n], latency(engine) if sinks else "") for n, engine in enumerate(ENGINES)
+        Usage(cores[n], resident[n], latency(engine) if sinks else {}) for n, engine in enumerate(ENGINES)
     ]
 
 

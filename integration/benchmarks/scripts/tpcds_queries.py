@@ -1,4 +1,4 @@
-"""The 103 queries of TPC-DS, in Spark's dialect, in Thalweg's and in DuckDB's.
+"""The 103 queries of TPC-DS, in Thalweg's dialect and in DuckDB's.
 
 They are the 99 of the specification with its validation parameters; four have two parts. Their text comes
 from Apache Spark's tests (Apache License 2.0), whose jar is fetched from Maven Central into the cache.
@@ -64,13 +64,11 @@ class Query:
     """A query's text for each engine, without a semicolon."""
 
     name: str
-    spark: str
     thalweg: str
     duckdb: str
 
 
-def add_arguments(parser: argparse.ArgumentParser, scale: float) -> None:
-    parser.add_argument("--scale", type=float, default=scale)
+def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--queries", type=_names, default=NAMES, help="such as 5,14a,72 [default: all]")
 
 
@@ -79,7 +77,7 @@ def queries(names: list[str]) -> list[Query]:
     folder = made_once(CACHE / "tpcds" / f"queries-spark-{SPARK_VERSION}", _fetch)
     texts = {name: _edited((folder / f"{name}.sql").read_text().strip(), TO_SCHEMA) for name in names}
     return [
-        Query(name, text, _edited(text, TO_THALWEG), _edited(text, TO_THALWEG + TO_DUCKDB))
+        Query(name, _edited(text, TO_THALWEG), _edited(text, TO_THALWEG + TO_DUCKDB))
         for name, text in texts.items()
     ]
 

@@ -1,87 +1,48 @@
 """Runs TPC-H from Parquet with Thalweg, DuckDB and Polars, and compares Thalweg's answers with DuckDB's.
 
-Each query has a process of its own. Scale factor 10 keeps 4 GB in the cache.
+It then runs the first two under a memory limit, which Polars does not have. Each query has a process of its
+own. Scale factor 10 keeps 4 GB in the cache, and spills to TMPDIR.
 """
 
+import argparse
 import sys
-from dataclasses import dataclass
 
 from engines import Engines, parser, tpch_data
 from measure import Cost, typical
-from query_runs import Bench, cell, total
-from report import Goal, print_table, record
+from query_runs import Bench, cell, print_costs
+from report import Row, compared, record
 from tpch_runs import add_arguments, check, queries
 
-TOTAL_RATIO_MAX = 1.0
-TOTAL_RATIO_MAX_BY_SCALE = {10.0: 0.5}
-QUERY_RATIO_MAX = 1.5
 
-
-@dataclass(frozen=True)
-class Costs:
-    """What one query, or all of them, took on each engine."""
-
-    thalweg: Cost
-    duckdb: Cost
-    polars: Cost
-
-    @property
-    def each(self) -> tuple[Cost, Cost, Cost]:
-        return self.thalweg, self.duckdb, self.polars
-
-    @property
-    def ratio(self) -> float:
-        """Thalweg's CPU time as a multiple of the better peer's."""
-        return self.thalweg.cpu_s / min(self.duckdb.cpu_s, self.polars.cpu_s)
-
-
-def measure(bench: Bench, query: str, rounds: int) -> Costs:
+def measure(bench: Bench, args: argparse.Namespace) -> list[Row]:
     """Runs the engines in turn."""
-    runs = ((bench.thalweg(query), bench.duckdb(query), bench.polars(query)) for _ in range(rounds))
-    return Costs(*map(typical, zip(*runs)))
-
-
-def goals(what: str, scale: float, results: dict[str, Costs], whole: Costs) -> list[Goal]:
-    name, worst = max(results.items(), key=lambda result: result[1].ratio)
-
-    def goal(part: str, costs: Costs, ratio_max: float) -> Goal:
-        return Goal(
-            what=f"{what}, {part}",
-            goal=f"<= {ratio_max} of the better peer",
-            measured=f"{costs.ratio:.2f} ({costs.thalweg.cpu_s:.2f} s)",
-            peer=f"DuckDB {costs.duckdb.cpu_s:.2f} s, Polars {costs.polars.cpu_s:.2f} s",
-            is_met=costs.ratio <= ratio_max,
-        )
-
-    total_ratio_max = TOTAL_RATIO_MAX_BY_SCALE.get(scale, TOTAL_RATIO_MAX)
-    return [goal("CPU", whole, total_ratio_max), goal(f"worst ({name})", worst, QUERY_RATIO_MAX)]
+    peers = {"DuckDB": bench.duckdb} | ({} if bench.memory_mb else {"Polars": bench.polars})
+    results: dict[str, list[Cost]] = {}
+    for name, query in queries(args.queries, args.scale):
+        runs = [[engine(query) for engine in (bench.thalweg, *peers.values())] for _ in range(args.rounds)]
+        results[name] = costs = [*map(typical, zip(*runs))]
+        check(name, costs[0].output, costs[1].output)
+        print(f"{name}: {', '.join(map(cell, costs))}", file=sys.stderr)
+    work = f"TPC-H in {bench.memory_mb} MB" if bench.memory_mb else f"TPC-H at scale factor {args.scale:g}"
+    cpu = print_costs(work, args, list(peers), results)
+    rows = [compared(work, ", ".join(peers), cpu)]
+    if bench.memory_mb:
+        peaks = {name: (own.peak_mb, peer.peak_mb) for name, (own, peer) in results.items()}
+        rows.append(compared(f"{work}, peak memory", "DuckDB", peaks, "MB", max))
+    return rows
 
 
 def main() -> None:
     arguments = parser(__doc__, rounds=3)
-    add_arguments(arguments, scale=1)
+    add_arguments(arguments, scale=10)
+    arguments.add_argument("--memory-mb", type=int, default=512, help="0 leaves the second part out")
     args = arguments.parse_args()
+    engines = Engines(args.binary, args.threads)
     files = sorted((args.data or tpch_data(args.scale)).resolve().glob("*.parquet"))
-    bench = Bench(Engines(args.binary, args.threads), files)
-    results: dict[str, Costs] = {}
-    for name, query in queries(args.queries, args.scale):
-        costs = measure(bench, query, args.rounds)
-        check(name, costs.thalweg.output, costs.duckdb.output)
-        results[name] = costs
-        print(f"{name}: {', '.join(map(cell, costs.each))}", file=sys.stderr)
-    whole = Costs(*(total(list(engine)) for engine in zip(*(costs.each for costs in results.values()))))
-    what = f"TPC-H at {args.scale:g}, {len(results)} queries"
-    print_table(
-        what,
-        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
-        "without the start of each engine. The ratio is to the better peer.",
-        ["query", "Thalweg", "DuckDB", "Polars", "CPU ratio"],
-        (
-            [name, *map(cell, costs.each), f"{costs.ratio:.2f}"]
-            for name, costs in (*results.items(), ("total", whole))
-        ),
-    )
-    record(f"tpch-{args.scale:g}", goals(what, args.scale, results, whole))
+    rows = measure(Bench(engines, files), args)
+    if args.memory_mb:
+        rows += measure(Bench(engines, files, args.memory_mb), args)
+    record("tpch", args.binary, rows)
 
 
 if __name__ == "__main__":

@@ -118,7 +118,12 @@ AGGREGATES = [
     ),
 ]
 WORKLOAD = Workload(
-    "warehouse", "Warehouse", 5_000_000, tables, [*JOINS, *SUBQUERIES, *FRAMES, *AGGREGATES], SETUP
+    "warehouse",
+    "Range joins, subqueries and frames",
+    5_000_000,
+    tables,
+    [*JOINS, *SUBQUERIES, *FRAMES, *AGGREGATES],
+    SETUP,
 )
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs a workload with Thalweg, DuckDB and Polars, compares their answers, and prints the costs and goals.
+"""Runs a workload with Thalweg, DuckDB and Polars, compares their answers, and prints the costs.
 
 Each run of a statement has a process of its own.
 """
@@ -7,7 +7,7 @@ import argparse
 import inspect
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import partial
@@ -16,13 +16,11 @@ from statistics import geometric_mean
 from engines import Engines, parser
 from measure import Cost, TimedOut, typical
 from query_runs import Bench, cell
-from report import Goal, print_table, record
+from report import Row, compared, print_table, record
 from tpcds_answers import rows
 from workload import Statement, Workload
 from workload_answers import difference
 
-MEAN_RATIO_MAX = 0.8
-STATEMENT_RATIO_MAX = 1.5
 OWN = "Thalweg"
 PEERS = ("DuckDB", "Polars")
 FAILED = "failed"
@@ -48,15 +46,15 @@ class Result:
         return {engine: cost for engine, cost in self.outcomes.items() if isinstance(cost, Cost)}
 
     @property
-    def ratio(self) -> float | None:
-        """Thalweg's CPU time as a multiple of the better peer's, if both have answered."""
+    def cpu_s(self) -> tuple[float, float] | None:
+        """Thalweg's CPU time and the better peer's, if both have answered."""
         peers = [cost.cpu_s for engine, cost in self.costs.items() if engine != OWN]
-        return self.costs[OWN].cpu_s / min(peers) if peers and OWN in self.costs else None
+        return (self.costs[OWN].cpu_s, min(peers)) if peers and OWN in self.costs else None
 
     @property
     def cells(self) -> list[str]:
         costs = (cell(cost) if isinstance(cost, Cost) else cost for cost in self.outcomes.values())
-        return [self.statement.name, *costs, "-" if self.ratio is None else f"{self.ratio:.2f}"]
+        return [self.statement.name, *costs, f"{self.cpu_s[0] / self.cpu_s[1]:.2f}" if self.cpu_s else "-"]
 
     def errors(self) -> list[str]:
         """Tells if Thalweg has no answer, and which answers differ from that of the first peer with one."""
@@ -134,24 +132,27 @@ def main(workload: Workload, description: str | None) -> None:
     for statement in statements:
         results.append(result := runner.measure(statement, args.rounds))
         print(", ".join(result.cells), *result.errors(), sep="\n", file=sys.stderr)
-    what = f"{workload.title}, {args.rows:,} rows"
+    record(workload.name, args.binary, report(workload.title, args, results))
+
+
+def report(title: str, args: argparse.Namespace, results: list[Result]) -> list[Row]:
+    """Prints the results, and returns their row if a peer has answered. Exits if an answer is wrong."""
+    engines = list(results[0].outcomes)
     print_table(
-        what,
+        title,
         f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
         "without the start of each engine. The ratio is to the better peer.",
-        ["statement", *results[0].outcomes, "CPU ratio"],
+        ["statement", *engines, "CPU ratio"],
         (result.cells for result in results),
     )
-    print()
     if unchecked := [result.statement.name for result in results if list(result.costs) == [OWN]]:
-        print(f"No peer's answer to compare with: {', '.join(unchecked)}")
-    goals = goals_of(what, results, MEAN_RATIO_MAX, PEERS)
-    for goal in goals:
-        print(f"{goal.what}: {goal.measured}. Goal: {goal.goal}, {'met' if goal.is_met else 'NOT met'}.")
-    if not args.only and not args.skip and args.rows == workload.default_rows:
-        record(workload.name, goals)
+        print(f"\nNo peer's answer to compare with: {', '.join(unchecked)}")
     if errors := [error for result in results for error in result.errors()]:
         raise SystemExit("\n".join(errors))
+    cases = {result.statement.name: result.cpu_s for result in results if result.cpu_s}
+    return (
+        [compared(f"{title}, mean", ", ".join(engines[1:]), cases, combine=geometric_mean)] if cases else []
+    )
 
 
 def _arguments(workload: Workload, description: str | None) -> tuple[argparse.Namespace, list[Statement]]:
@@ -173,29 +174,6 @@ def _arguments(workload: Workload, description: str | None) -> tuple[argparse.Na
             made.error(f"no statement {pattern}; there are {', '.join(names)}")
     patterns = args.only or ["*"]
     return args, [each for each in workload.statements if any(fnmatchcase(each.name, p) for p in patterns)]
-
-
-def goals_of(what: str, results: list[Result], mean_ratio_max: float, peers: Sequence[str]) -> list[Goal]:
-    """A statement without a ratio is left out. No goal is met if an answer is missing or differs."""
-    ratios = {result.statement.name: result.ratio for result in results if result.ratio is not None}
-    if not ratios:
-        return []
-    errors = sum(bool(result.errors()) for result in results)
-
-    def goal(part: str, ratio: float, ratio_max: float) -> Goal:
-        return Goal(
-            what=f"{what}, {part}",
-            goal=f"<= {ratio_max} of {'the better peer' if len(peers) > 1 else peers[0]}",
-            measured=f"{ratio:.2f}" + (f" (missing or different answers: {errors})" if errors else ""),
-            peer=", ".join(peers),
-            is_met=ratio <= ratio_max and not errors,
-        )
-
-    worst = max(ratios, key=ratios.__getitem__)
-    return [
-        goal(f"geometric mean of {len(ratios)}", geometric_mean(ratios.values()), mean_ratio_max),
-        goal(f"worst ({worst})", ratios[worst], STATEMENT_RATIO_MAX),
-    ]
 
 
 def _cpu_s(outcome: Outcome) -> float:

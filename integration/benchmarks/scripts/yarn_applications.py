@@ -101,5 +101,5 @@ def running_yarn() -> Iterator[Yarn]:
     """Starts one node. With more, an application might land on one that has yet to download its files."""
     os.environ["THALWEG_HADOOP_PROPERTIES"] = PROPERTIES
     with running("hadoop", "1", "yarn") as endpoints:
-        hdfs = Hdfs(endpoints["namenode"], endpoints["web"], endpoints["data"])
+        hdfs = Hdfs(endpoints["namenode"], endpoints["data"])
         yield Yarn(hdfs, endpoints["resourcemanager"])

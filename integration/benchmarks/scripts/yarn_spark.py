@@ -16,11 +16,10 @@ from pathlib import Path
 
 from engines import SERVICES, parser, tpch_data
 from measure import run
-from report import Goal, print_table, record
+from report import compared, print_table, record
 from tpch_runs import add_arguments, check_rows, queries
 from yarn_applications import Application, Yarn, running_yarn
 
-TIMES_MIN = 10
 # The default size of a Thalweg worker with one slot.
 CONTAINER_MB_PER_CORE = 1728
 SPARK_OVERHEAD_MB_MIN = 384
@@ -134,7 +133,7 @@ def typical(rounds: list[Application]) -> Application:
 
 
 def report(args: argparse.Namespace, bench: Bench, thalweg: Application, spark: Application) -> None:
-    what = f"TPC-H at {args.scale:g} on YARN"
+    what = "TPC-H on YARN"
     print_table(
         what,
         f"Workers or executors: {bench.workers}, each with {bench.cores} cores and {bench.container_mb} MB. "
@@ -145,21 +144,10 @@ def report(args: argparse.Namespace, bench: Bench, thalweg: Application, spark: 
             for name, it in (("Thalweg", thalweg), ("Spark", spark))
         ),
     )
-    figures = (
-        ("CPU s", thalweg.cpu_s, spark.cpu_s),
-        ("container MB s", thalweg.megabyte_s, spark.megabyte_s),
-    )
-    goals = [
-        Goal(
-            what=f"{what}, {unit}",
-            goal=f">= {TIMES_MIN} times less than Spark",
-            measured=f"{theirs / own:.1f} ({own:,.1f})",
-            peer=f"Spark {theirs:,.1f}",
-            is_met=theirs >= TIMES_MIN * own,
-        )
-        for unit, own, theirs in figures
-    ]
-    record("yarn-spark", goals)
+    cpu = {what: (thalweg.cpu_s, spark.cpu_s)}
+    memory = {what: (thalweg.megabyte_s / 1024, spark.megabyte_s / 1024)}
+    rows = [compared(what, "Spark", cpu), compared(f"{what}, containers' memory", "Spark", memory, "GB s")]
+    record("yarn-spark", args.binary, rows)
 
 
 def main() -> None:

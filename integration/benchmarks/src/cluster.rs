@@ -14,7 +14,7 @@ use thalweg_integration::{
 };
 
 use crate::{
-    engine::{Engine, QueryCost, Workload, run_in_child},
+    engine::{QueryCost, Workload, run_in_child},
     report::Report,
 };
 
@@ -32,7 +32,7 @@ pub async fn run(config: ClusterConfig, workload: &Workload, rounds: u32) -> Res
     let mut peak_bytes = 0;
     for round in 0..rounds {
         eprintln!("round {}, embedded", round + 1);
-        embedded.push(run_in_child(Engine::Thalweg, workload)?);
+        embedded.push(run_in_child(workload)?);
         eprintln!("round {}, cluster", round + 1);
         let cluster = Cluster::start(config.clone()).await?;
         distributed.push(run_on(&cluster, workload).await.with_logs(|| cluster.logs())?);
@@ -95,17 +95,11 @@ fn report(
         ];
         totals.iter_mut().zip(figures).for_each(|(total, figure)| *total += figure);
         report.row(cells(format!("q{number}"), figures));
+        let [_, _, embedded_cpu_s, cluster_cpu_s] = figures;
+        report.figures[format!("q{number}")] =
+            json!({ "embedded_cpu_s": embedded_cpu_s, "cluster_cpu_s": cluster_cpu_s });
     }
     report.row(cells("total".to_owned(), totals));
-    report.figures = json!({
-        "scale": workload.scale.as_str(),
-        "embedded_wall_s": totals[0],
-        "cluster_wall_s": totals[1],
-        "wall_ratio": totals[1] / totals[0],
-        "embedded_cpu_s": totals[2],
-        "cluster_cpu_s": totals[3],
-        "worker_peak_bytes": peak_bytes,
-    });
     report.method += &format!(" Largest worker: {} MB.", peak_bytes >> 20);
     report
 }

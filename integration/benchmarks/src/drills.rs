@@ -89,17 +89,8 @@ pub async fn quorum(config: ClusterConfig, drill: QuorumDrill) -> Result<Report>
     }
     let leader_kills =
         jobs.iter().flat_map(|job| &job.faults).filter(|fault| fault.fault == QuorumFault::KillLeader);
-    let mut failovers: Vec<u64> = leader_kills.filter_map(|fault| fault.failover_ms).collect();
-    failovers.sort_unstable();
-    let at = |share: f64| {
-        failovers.get(((failovers.len() as f64 * share).ceil() as usize).saturating_sub(1)).copied()
-    };
-    report.figures = serde_json::json!({
-        "seed": seed,
-        "jobs": jobs,
-        "leader killed": { "times": failovers.len(), "p50 ms": at(0.5), "p99 ms": at(0.99) },
-    });
-    eprintln!("{}", report.figures["leader killed"]);
+    let failovers_ms: Vec<u64> = leader_kills.filter_map(|fault| fault.failover_ms).collect();
+    report.figures = serde_json::json!({ "seed": seed, "jobs": jobs, "failovers_ms": failovers_ms });
     Ok(report)
 }
 

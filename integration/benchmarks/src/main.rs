@@ -1,38 +1,24 @@
-//! The command line for benchmarks and drills. Prints Markdown tables, and writes JSON with `--json FILE`.
+//! Runs the drills, and the benchmarks that need a cluster. `scripts/cluster_rows.py` reads the figures of
+//! the latter from `--json FILE`, and records them for the summary table.
 //!
 //! Clusters use the `thalweg` binary in the same directory, so build both with one profile, as `make bench`
 //! does.
 
-mod usage;
 mod report;
 mod engine;
-mod tpch;
 mod cluster;
 mod latency;
-mod window_latency;
 mod stream_job;
-mod backpressure;
 mod recovery;
 mod startup;
-mod state;
-mod scheduling;
-mod scale;
-mod large_cluster;
-mod submissions;
 mod schedules;
-mod nexmark;
 mod drills;
 mod yarn;
 mod container_drill;
 mod mesos;
 mod kubernetes;
 
-use std::{
-    io::{self, Write as _},
-    path::PathBuf,
-    process::ExitCode,
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
@@ -44,7 +30,6 @@ use thalweg_integration::{
     container_drill::kubernetes::Fault as KubernetesFault,
     exactly_once::{self, ExactlyOnceDrill, Fault},
     network_drill::{self, Fault as NetworkFault, NetworkDrill},
-    nexmark::{ALL_COLUMNS, queries as nexmark_queries},
     processes::ClusterConfig,
     quorum_drill::{self, Fault as QuorumFault, QuorumDrill},
     stream_drill::{self, SourceRows, StreamDrill},
@@ -52,12 +37,7 @@ use thalweg_integration::{
     tpch_data,
 };
 
-use crate::{
-    engine::{Engine, Workload},
-    report::Report,
-    submissions::Submissions,
-    window_latency::WindowLatency,
-};
+use crate::{engine::Workload, report::Report};
 
 /// The same allocator as in the `thalweg` binary.
 #[global_allocator]
@@ -76,20 +56,6 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Generates TPC-H data and prints its directory
-    Data {
-        #[arg(long, default_value = "1", value_parser = scale)]
-        scale: Scale,
-    },
-    /// Compares embedded Thalweg with DataFusion and DuckDB on TPC-H (`make duckdb` installs DuckDB)
-    Tpch {
-        #[command(flatten)]
-        workload: WorkloadArgs,
-        #[arg(long, default_value_t = 3)]
-        rounds: u32,
-        #[arg(long, value_delimiter = ',', default_values_t = [Engine::Thalweg, Engine::Datafusion, Engine::Duckdb])]
-        engines: Vec<Engine>,
-    },
     /// Compares TPC-H on two worker processes, each with `threads / 2` slots, with the embedded engine
     Cluster {
         #[command(flatten)]
@@ -102,26 +68,10 @@ enum Command {
         #[arg(long, default_value_t = 200)]
         repetitions: u32,
     },
-    /// Measures the scheduling overhead per task, with tasks that do nothing
-    Scheduling {
-        #[arg(long, value_delimiter = ',', default_values_t = [100, 1_000, 2_000, 10_000])]
-        tasks: Vec<u32>,
-    },
     /// Measures the startup time and idle memory of a JobManager and a worker
     Startup {
         #[arg(long, default_value_t = 11)]
         repetitions: u32,
-    },
-    /// Measures the Nexmark queries, in streaming mode if it supports them
-    Nexmark(NexmarkArgs),
-    /// Measures an updating count with checkpoints whose state is larger than the worker's memory
-    State {
-        /// Number of distinct keys; must be a power of ten
-        #[arg(long, default_value_t = 100_000_000)]
-        keys: u64,
-        /// Sets a Thalweg option, as `key=value`
-        #[arg(short = 'D', value_parser = option)]
-        define: Vec<(String, String)>,
     },
     /// Kills workers at random times during batch jobs and checks the results
     Kill {
@@ -189,41 +139,6 @@ enum Command {
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Measures the load that many workers and tasks put on the control plane
-    Scale {
-        #[arg(long, value_delimiter = ',', default_values_t = [10, 100, 1_000, 5_000])]
-        workers: Vec<u32>,
-        #[arg(long, default_value_t = 100_000)]
-        tasks: u32,
-    },
-    /// Measures how many scripts per second three JobManagers accept and sync to disk
-    Submissions {
-        #[arg(long, default_value_t = 10_000)]
-        scripts: u64,
-        #[arg(long, default_value_t = 64)]
-        clients: usize,
-        /// Cancels each job right after submitting it
-        #[arg(long)]
-        cancel: bool,
-    },
-    /// Measures the latency from a window's end to its result in Kafka, with and without checkpoints
-    WindowLatency {
-        /// Records to produce per second
-        #[arg(long, default_value_t = 100_000)]
-        rate: u64,
-        /// How long to measure each setting, after a warm-up
-        #[arg(long, default_value_t = 60)]
-        seconds: u64,
-        /// Length of a window. Each window is one sample
-        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..100_000))]
-        window_ms: u64,
-    },
-    /// Measures checkpoint duration under backpressure from a slow sink
-    Backpressure {
-        /// Factor by which the sink is slowed down
-        #[arg(long, default_value_t = 20)]
-        slower: u64,
-    },
     /// Measures how long a streaming job takes to regain full speed after `kill -9` of a worker
     Recovery {
         /// State size at which the worker is killed
@@ -266,43 +181,9 @@ enum Command {
         #[arg(long, default_value_t = 9)]
         repetitions: usize,
     },
-    /// Runs TPC-H on one engine in this process; used by `tpch` and `cluster`
+    /// Runs TPC-H in this process; used by `cluster`
     #[command(hide = true)]
-    Engine {
-        engine: Engine,
-        #[command(flatten)]
-        workload: WorkloadArgs,
-    },
-    /// Serves a JobManager with many stub workers and jobs, and prints its address; used by `make bench-web`
-    #[command(hide = true)]
-    LargeCluster { workers: u32, jobs: u32, vertices: u32 },
-    /// Runs one Nexmark query in this process; used by `nexmark`
-    #[command(hide = true)]
-    NexmarkQuery(NexmarkArgs),
-}
-
-#[derive(Debug, Args)]
-struct NexmarkArgs {
-    /// Queries to run, such as `q0`; `events` reads all columns of all events [default: all]
-    #[arg(long, value_delimiter = ',')]
-    queries: Vec<String>,
-    /// Events per query [default: 10 million, or 3 million for heavy queries]
-    #[arg(long)]
-    events: Option<u64>,
-    #[arg(long, default_value_t = 2)]
-    parallelism: u32,
-    /// Sets a Thalweg option, as `key=value`
-    #[arg(short = 'D', value_parser = option)]
-    define: Vec<(String, String)>,
-}
-
-impl NexmarkArgs {
-    fn workload(self) -> nexmark::Workload {
-        let all = std::iter::once(ALL_COLUMNS.to_owned()).chain(nexmark_queries());
-        let queries = if self.queries.is_empty() { all.collect() } else { self.queries };
-        let options: Options = self.define.into_iter().collect();
-        nexmark::Workload { queries, events: self.events, parallelism: self.parallelism, options }
-    }
+    Engine(WorkloadArgs),
 }
 
 #[derive(Debug, Args)]
@@ -344,31 +225,12 @@ fn option(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-fn main() -> Result<ExitCode> {
+fn main() -> Result<()> {
     let Cli { json, command } = Cli::parse();
-    let report = match command {
-        Command::Data { scale } => {
-            writeln!(io::stdout(), "{}", tpch_data::folder(scale)?.display())?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::Engine { engine, workload } => {
-            engine::run_in_process(engine, &workload.workload()?)?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::NexmarkQuery(arguments) => {
-            nexmark::run_in_process(&arguments.workload())?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::LargeCluster { workers, jobs, vertices } => {
-            large_cluster::serve(workers, jobs, vertices)?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::Tpch { workload, rounds, engines } => tpch::run(&engines, &workload.workload()?, rounds)?,
-        Command::Nexmark(arguments) => nexmark::run(&arguments.workload())?,
-        command => on_cluster(command)?,
-    };
-    report.print(json.as_deref())?;
-    Ok(ExitCode::SUCCESS)
+    match command {
+        Command::Engine(workload) => engine::run_in_process(&workload.workload()?),
+        command => on_cluster(command)?.print(json.as_deref()),
+    }
 }
 
 #[tokio::main]
@@ -381,12 +243,7 @@ async fn on_cluster(command: Command) -> Result<Report> {
             cluster::run(ClusterConfig::new(binary, 2, slots), &workload.workload()?, rounds).await
         }
         Command::Latency { repetitions } => latency::run(ClusterConfig::new(binary, 1, 1), repetitions).await,
-        Command::Scheduling { tasks } => scheduling::run(&tasks).await,
         Command::Startup { repetitions } => startup::run(ClusterConfig::new(binary, 1, 1), repetitions).await,
-        Command::State { keys, define } => {
-            let workload = state::Workload { keys, options: define.into_iter().collect() };
-            state::run(ClusterConfig::new(binary, 1, state::PARALLELISM), &workload).await
-        }
         Command::Kill { scale, kills, seed } => {
             let drill = BatchDrill { scale, kills, seed: seed.unwrap_or_else(rand::random) };
             drills::kill(ClusterConfig::new(binary, batch_drill::WORKERS, batch_drill::SLOTS), drill).await
@@ -413,16 +270,6 @@ async fn on_cluster(command: Command) -> Result<Report> {
             drills::network(ClusterConfig::new(binary, network_drill::WORKERS, network_drill::SLOTS), drill)
                 .await
         }
-        Command::Scale { workers, tasks } => scale::run(&workers, tasks).await,
-        Command::Submissions { scripts, clients, cancel } => {
-            let workload = Submissions { scripts, clients, cancel };
-            submissions::run(ClusterConfig::new(binary, 0, 1), workload).await
-        }
-        Command::WindowLatency { rate, seconds, window_ms } => {
-            let workload = WindowLatency { rate, seconds, window_ms };
-            window_latency::run(ClusterConfig::new(binary, 1, 2), workload).await
-        }
-        Command::Backpressure { slower } => backpressure::run(ClusterConfig::new(binary, 1, 2), slower).await,
         Command::Recovery { state_mb, keys } => {
             recovery::run(ClusterConfig::new(binary, recovery::WORKERS, 1), state_mb, keys).await
         }
@@ -437,6 +284,6 @@ async fn on_cluster(command: Command) -> Result<Report> {
         Command::Mesos(part) => part.run(&binary).await,
         Command::KubernetesDrill(schedule) => schedule.run(&binary).await,
         Command::Kubernetes { repetitions } => kubernetes::run(&binary.path, repetitions).await,
-        _ => unreachable!("the other commands need no cluster"),
+        Command::Engine(_) => unreachable!("`main` runs it without a cluster"),
     }
 }

@@ -1,23 +1,15 @@
-//! The benchmarks and the drill of schedules.
+//! The benchmark and the drill of schedules.
 
-use std::{
-    fs,
-    time::{Duration, Instant},
-};
+use std::{fs, time::Duration};
 
-use anyhow::{Context as _, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use thalweg_integration::{
     binary::Binary,
     processes::{Cluster, ClusterConfig},
     schedule_drill::{self, ScheduleDrill, now_ms},
     statistics::quantile,
-    wait::{until, until_some},
-};
-use thalweg_scheduler::{
-    clock::Timestamp,
-    schedules::{Command, DueQueue, Schedule, ScheduleAction, Schedules},
+    wait::until_some,
 };
 
 use crate::report::Report;
@@ -27,26 +19,15 @@ const SCRIPT: &str = "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole'); I
 const SAMPLES: usize = 200;
 /// Number of ended runs that a schedule keeps.
 const RUNS_KEPT: usize = 50;
-const REQUESTS_AT_ONCE: usize = 64;
+/// Long enough for every look at a file to have backed off, and for every run to have stored its reason.
+const BACK_OFF_TIME: Duration = Duration::from_secs(15);
 const COLUMNS: [&str; 4] = ["measurement", "p50", "p99", "max"];
 
 /// The subcommands of `bench schedules`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Part {
     /// Measures how long after its time, or after its file has come, a run's job is running
-    Delay {
-        /// Number of other runs that wait meanwhile, each for a file of its own
-        #[arg(long, default_value_t = 0)]
-        waiting: usize,
-        /// Puts each awaited file into a folder of its own, so that no listing is shared
-        #[arg(long)]
-        apart: bool,
-    },
-    /// Measures the list, the search for the next run and the memory of many schedules with 20 past runs each
-    Scale {
-        #[arg(long, default_value_t = 50_000)]
-        schedules: usize,
-    },
+    Delay,
     /// Kills leaders under 100 runs a minute, and checks the output of each
     Drill {
         #[arg(long, default_value_t = 10)]
@@ -62,8 +43,7 @@ impl Part {
     pub async fn run(self, binary: Binary) -> Result<Report> {
         let config = ClusterConfig { members: 3, ..ClusterConfig::new(binary, 2, 2) };
         match self {
-            Part::Delay { waiting, apart } => delay(&Cluster::start(config).await?, waiting, apart).await,
-            Part::Scale { schedules } => scale(&Cluster::start(config).await?, schedules).await,
+            Part::Delay => delay(&Cluster::start(config).await?).await,
             Part::Drill { minutes, seed } => drill(config, minutes, seed.unwrap_or_else(rand::random)).await,
         }
     }
@@ -80,30 +60,18 @@ async fn drill(config: ClusterConfig, minutes: u32, seed: u64) -> Result<Report>
     Ok(report)
 }
 
-async fn delay(cluster: &Cluster, waiting: usize, apart: bool) -> Result<Report> {
+async fn delay(cluster: &Cluster) -> Result<Report> {
     let folder = tempfile::tempdir()?;
-    let folder_of = |index: usize| folder.path().join(if apart { index } else { 0 }.to_string());
-    let file = |index: usize| folder_of(index).join(index.to_string());
-    let definitions = (0..SAMPLES + waiting).map(|index| daily(index, &file(index).to_string_lossy()));
-    apply(cluster, definitions.collect()).await?;
-    let backfill = async |index| backfill(cluster, index, "2020-01-01").await;
-    stream::iter(0..SAMPLES + waiting)
-        .map(backfill)
-        .buffer_unordered(REQUESTS_AT_ONCE)
-        .try_collect::<()>()
-        .await?;
-
-    let leader = cluster.leader(&[]).await?;
-    let cpu_time = || cluster.with_job_managers(|nodes| nodes[leader].cpu_time()).context("no CPU time");
-    // Long enough for every look to have backed off, and for every run to have stored its reason.
-    tokio::time::sleep(Duration::from_secs(5 + waiting as u64 / 200)).await;
-    let (before, idle) = (cpu_time()?, Duration::from_secs(10));
-    tokio::time::sleep(idle).await;
-    let busy = (cpu_time()? - before).div_duration_f64(idle);
+    let file = |index: usize| folder.path().join(index.to_string());
+    for index in 0..SAMPLES {
+        cluster.post("/v1/schedules", &daily(index, &file(index).to_string_lossy())).await?;
+        let request = json!({ "from": "2020-01-01", "to": "2020-01-01" });
+        cluster.post(&format!("/v1/schedules/s{index}/backfill"), &request).await?;
+    }
+    tokio::time::sleep(BACK_OFF_TIME).await;
 
     let mut written = Vec::new();
     for index in 0..SAMPLES {
-        fs::create_dir_all(folder_of(index))?;
         fs::write(file(index), "")?;
         written.push(now_ms());
         tokio::time::sleep(Duration::from_millis(137)).await;
@@ -114,15 +82,10 @@ async fn delay(cluster: &Cluster, waiting: usize, apart: bool) -> Result<Report>
     }
     let after_time = delays_after_time(cluster).await?;
 
-    let method = format!(
-        "Three JobManagers, until the job is `RUNNING`, {SAMPLES} runs each, beside {waiting} that wait. While \
-         all runs waited, the leader used {:.0} % of a core.",
-        busy * 100.0
-    );
+    let method = format!("Three JobManagers, until the job is `RUNNING`, {SAMPLES} runs each.");
     let mut report = Report::new("Start delay of scheduled runs", &method, &COLUMNS);
     add_row(&mut report, "ms after the scheduled time", &after_time);
     add_row(&mut report, "ms after the file", &after_file);
-    report.figures["leader_cores"] = json!(busy);
     Ok(report)
 }
 
@@ -163,88 +126,12 @@ async fn starts(cluster: &Cluster, name: &str, count: usize) -> Result<Vec<(f64,
     Ok(starts)
 }
 
-/// The past runs are backfills that are cancelled while they wait. A million jobs would take hours.
-async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
-    let folder = tempfile::tempdir()?;
-    let never = folder.path().join("never");
-    let definitions: Vec<_> = (0..count).map(|index| daily(index, &never.to_string_lossy())).collect();
-    let searches = next_run_searches(&definitions)?;
-    apply(cluster, definitions).await?;
-    let add_runs = async |index| {
-        backfill(cluster, index, "2020-01-20").await?;
-        cluster.post(&format!("/v1/schedules/s{index}/cancel"), &json!({})).await
-    };
-    let began = Instant::now();
-    stream::iter(0..count).map(add_runs).buffer_unordered(REQUESTS_AT_ONCE).try_collect::<()>().await?;
-    let adding_s = began.elapsed().as_secs();
-    until("a leader", async || Ok(cluster.get("/v1/schedules/s0").await?["ends"]["CANCELED"] == 20)).await?;
-
-    let (leader, mut pages) = (cluster.leader(&[]).await?, Vec::new());
-    for page in 0..SAMPLES {
-        let began = Instant::now();
-        let path = format!("/v1/schedules?limit=100&after=s{}", page * count / SAMPLES);
-        let list = cluster.get_from(leader, &path).await?;
-        pages.push(began.elapsed().as_secs_f64() * 1e3);
-        ensure!(list["schedules"][0]["newest"]["status"] == "CANCELED", "{path}: {list}");
-    }
-    let memory = |name| cluster.with_job_managers(|nodes| nodes[leader].memory_bytes(name));
-    let (resident, peak) = memory("VmRSS").zip(memory("VmHWM")).context("the leader has ended")?;
-    let method = format!(
-        "Three JobManagers, {count} schedules with {} past runs, added in {adding_s} s. The leader holds {} \
-         MB, and at most {} MB.",
-        count * 20,
-        resident >> 20,
-        peak >> 20
-    );
-    let mut report = Report::new("Many schedules", &method, &COLUMNS);
-    add_row(&mut report, "ms to find the next run", &searches);
-    add_row(&mut report, "ms for a page of 100", &pages);
-    report.figures["leader_bytes"] = json!({ "resident": resident, "peak": peak });
-    Ok(report)
-}
-
-/// Times the leader's due queue in this process: from the wake-up to the proposal for the schedule that is due.
-fn next_run_searches(definitions: &[Value]) -> Result<Vec<f64>> {
-    let save: Vec<Schedule> = serde_json::from_value(definitions.into())?;
-    let (mut schedules, mut due_queue, now) = (Schedules::default(), DueQueue::default(), Timestamp::wall());
-    let apply = Command::Apply { save, remove: Vec::new(), by: String::new(), paused: false, at: now };
-    schedules.apply(apply)?.schedules.iter().for_each(|name| due_queue.look_at(name));
-    let mut searches = Vec::new();
-    while searches.len() < SAMPLES.min(definitions.len()) {
-        let began = Instant::now();
-        let due = due_queue.deadline().context("nothing is due")?.max(now);
-        let todo = due_queue.due(&schedules, due);
-        let took_ms = began.elapsed().as_secs_f64() * 1e3;
-        let fires = todo.into_iter().filter_map(|todo| match todo {
-            ScheduleAction::Propose(fire @ Command::Fire { .. }) => Some(fire),
-            _ => None,
-        });
-        for fire in fires {
-            searches.push(took_ms);
-            schedules.apply(fire)?;
-        }
-    }
-    Ok(searches)
-}
-
 /// Returns a daily schedule that waits for `file`. No two are due in the same second, and none within six hours.
 fn daily(index: usize, file: &str) -> Value {
     const DAY_MS: u64 = 86_400_000;
     let start = (now_ms() / 3_600_000 * 3_600_000 + DAY_MS / 3 + index as u64 * 1_000) % DAY_MS;
     let when = [json!({ "kind": "exists", "path": file })];
     json!({ "name": format!("s{index}"), "script": SCRIPT, "every": "1 d", "start": start, "when": when })
-}
-
-async fn apply(cluster: &Cluster, definitions: Vec<Value>) -> Result<()> {
-    for some in definitions.chunks(1_000) {
-        cluster.patch("/v1/schedules", &json!({ "schedules": some })).await?;
-    }
-    Ok(())
-}
-
-async fn backfill(cluster: &Cluster, index: usize, last_day: &str) -> Result<()> {
-    let request = json!({ "from": "2020-01-01", "to": last_day, "concurrency": 20 });
-    cluster.post(&format!("/v1/schedules/s{index}/backfill"), &request).await
 }
 
 fn add_row(report: &mut Report, what: &str, numbers: &[f64]) {

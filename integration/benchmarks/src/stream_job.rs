@@ -1,4 +1,4 @@
-//! Runs an unbounded streaming job on a cluster of processes, and lets benchmarks observe it through REST.
+//! Runs an unbounded streaming job on a cluster of processes, and observes it through REST.
 
 use std::time::{Duration, Instant};
 

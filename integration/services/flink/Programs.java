@@ -24,7 +24,7 @@ import org.apache.flink.util.Collector;
  * The DataStream jobs of integration/benchmarks/scripts/programs.py, which describes them and their input. Runs one job once
  * for each size in this process, and prints the CPU and wall seconds of each run.
  *
- * <p>usage: Programs count|source|timers FOLDER [key=value]... ROWS,KEYS...
+ * <p>usage: Programs count|timers FOLDER [key=value]... ROWS,KEYS...
  */
 public class Programs {
     private static final long STRIDE = 2_654_435_761L;
@@ -68,7 +68,6 @@ public class Programs {
             StreamExecutionEnvironment env = StreamExecutionEnvironment.createLocalEnvironment(configuration);
             DataStream<String> lines = switch (arguments[0]) {
                 case "count" -> count(clicks(env, rows, keys));
-                case "source" -> clicks(env, rows, keys).filter(click -> click.user < 0).map(click -> click.url);
                 default -> timers(env, rows, keys);
             };
             var folder = new org.apache.flink.core.fs.Path(Path.of(arguments[1], String.valueOf(runs++)).toUri());

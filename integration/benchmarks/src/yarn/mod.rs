@@ -1,6 +1,5 @@
 //! The benchmarks on YARN. Each starts its own Hadoop cluster.
 
-mod latency;
 mod startup;
 mod scale;
 mod locality;
@@ -16,14 +15,9 @@ use super::report::Report;
 /// The subcommands of `bench yarn`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Part {
-    /// Measures the time from submission to the first row on a warm session
-    Latency {
-        #[arg(long, default_value_t = 100)]
-        repetitions: usize,
-    },
     /// Compares a small application with `sleep 0` and with Flink
     Startup {
-        #[arg(long, default_value_t = 5)]
+        #[arg(long, default_value_t = 3)]
         repetitions: usize,
     },
     /// Measures how long a session takes to start many workers, and its leader's CPU time
@@ -50,7 +44,6 @@ impl Part {
     /// Runs this benchmark with the given `thalweg` binary.
     pub async fn run(self, binary: &Path) -> Result<Report> {
         match self {
-            Self::Latency { repetitions } => latency::run(binary, repetitions).await,
             Self::Startup { repetitions } => startup::run(binary, repetitions).await,
             Self::Scale { containers } => scale::run(binary, containers).await,
             Self::Locality => locality::run(binary).await,

@@ -35,7 +35,7 @@ async fn wrong_names_and_stale_exceptions_are_found() {
         ("`--overlap queue`", "`--overlap wait`"),
         ("```sh\nmake sim SEEDS=1\n```", "```sh\nmake sim SEDS=1\n```"),
         ("`make drill-*`", "`make drills`"),
-        ("`bench tpch --rounds 3`", "`bench tpch --round-trips 3`"),
+        ("`bench cluster --rounds 3`", "`bench cluster --round-trips 3`"),
         ("`cargo test --test integration`", "`cargo test --test gone`"),
         ("`GET /v1/jobs/:id/wait`", "`PUT /v1/jobs/:id/wait`"),
         ("`rest.port`", "`rest.prot`"),

@@ -1,4 +1,4 @@
-//! Runs generated jobs through a resource manager in simulated time, for the tests and `make bench-shared`.
+//! Runs generated jobs through a resource manager in simulated time, for the tests and `make sim-sharing`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -206,7 +206,7 @@ fn largest_share_error(queues: u32) -> f64 {
         .fold(0.0, f64::max)
 }
 
-/// `make bench-shared` sets this to 25: 2,000 seeds, and 5,000 workers with 200 queues and 10,000 jobs.
+/// `make sim-sharing` sets this to 25: 2,000 seeds, and 5,000 workers with 200 queues and 10,000 jobs.
 fn scale() -> u32 {
     std::env::var("THALWEG_SHARING_SCALE").map_or(1, |scale| scale.parse().unwrap())
 }
