@@ -1,0 +1,4 @@
+# needs: yarn
+
+run 'thalweg doctor'
+prints 'ok +control port'

@@ -1,0 +1,3 @@
+start_cluster
+run 'EXPLAIN ANALYZE'
+prints 'planned parallelism: 4'

@@ -1,0 +1,1 @@
+skip 'security.impersonation.enabled' 'it needs a KDC'

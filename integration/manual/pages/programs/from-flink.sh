@@ -1,0 +1,2 @@
+run 'thalweg new'
+test -f alerts/Cargo.toml
