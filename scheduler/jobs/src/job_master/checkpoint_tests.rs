@@ -485,6 +485,33 @@ fn the_next_leader_checkpoints_right_after_the_inherited_commit() {
 }
 
 #[test]
+fn a_leader_that_finds_no_tasks_recovers_the_output_after_the_inherited_commit() {
+    let graph = StreamingJob::start(&[]).master.execution.graph.clone();
+    let settings = Settings::read(&graph.options).unwrap();
+    let checkpoint = CheckpointId(1);
+    let recovered = RecoveredJob {
+        complete_upto: Some(checkpoint),
+        open_commit: Some((checkpoint, Vec::new())),
+        ..RecoveredJob::default()
+    };
+    let mut master = JobMaster::take_over(graph, JobEpoch(0), settings, recovered, Timestamp(0));
+    master.checkpoints.as_mut().unwrap().restored = Some("file:///c/chk-1/_metadata".to_owned());
+    let mut steps_after = |event| {
+        let steps = master.handle(event, Timestamp(5)).into_iter().filter_map(|action| match action {
+            Action::CommitCheckpoint { .. } => Some("commit"),
+            Action::RecoverOutput { .. } => Some("recover"),
+            Action::RequestSlots { .. } => Some("slots"),
+            _ => None,
+        });
+        Vec::from_iter(steps)
+    };
+    assert_eq!(steps_after(Event::Reconciled), ["commit"]);
+    assert_eq!(steps_after(Event::RestartNoted(1)), [""; 0]);
+    assert_eq!(steps_after(Event::CheckpointCommitted { checkpoint, outcome: Ok(()) }), ["recover"]);
+    assert_eq!(steps_after(Event::OutputRecovered(Ok(()))), ["slots"]);
+}
+
+#[test]
 fn two_leaders_that_find_no_tasks_do_not_use_the_same_checkpoint_ids() {
     let graph = StreamingJob::start(&[]).master.execution.graph.clone();
     let first_id = |generation| {

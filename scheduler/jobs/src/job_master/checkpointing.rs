@@ -36,16 +36,25 @@ impl JobMaster {
             return;
         }
         self.count_restore(now);
-        let restored = self.checkpoints.as_ref().and_then(|checkpoints| checkpoints.restored.clone());
-        if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.recovering = restored.is_some();
-        }
-        match restored {
-            Some(manifest) => {
-                let sinks = self.sinks(false);
-                self.actions.push(Action::RecoverOutput { manifest, sinks });
+        match &mut self.checkpoints {
+            Some(checkpoints) if checkpoints.restored.is_some() => {
+                checkpoints.recovering = true;
+                self.recover_output();
             }
-            None => self.request_ready(),
+            _ => self.request_ready(),
+        }
+    }
+
+    /// Waits for a commit that the previous leader has left open, since both would commit the same output.
+    fn recover_output(&mut self) {
+        if let Some(checkpoints) = &self.checkpoints
+            && self.stage == Stage::Executing
+            && checkpoints.recovering
+            && !checkpoints.is_committing()
+            && let Some(manifest) = checkpoints.restored.clone()
+        {
+            let sinks = self.sinks(false);
+            self.actions.push(Action::RecoverOutput { manifest, sinks });
         }
     }
 
@@ -404,6 +413,7 @@ impl JobMaster {
         if pending.barrier.then == AfterBarrier::GoOn && !self.execution.output_complete() {
             self.leave_draining_workers(now);
         }
+        self.recover_output();
         self.resume_after_checkpoint(now);
         self.end_if_stopped(now);
     }
