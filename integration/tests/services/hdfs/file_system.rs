@@ -87,6 +87,14 @@ async fn calls_whose_answers_are_lost_take_effect_once() {
 }
 
 #[tokio::test]
+async fn a_write_that_a_rival_replaces_can_be_retried() {
+    let mut first = connect(name_node(), "022").create("/rivals/file").await.unwrap();
+    Hdfs::shared().client().put("/rivals/file", "second".into()).await.unwrap();
+    let error = first.close().await.unwrap_err();
+    assert!(matches!(error, Error::Io { .. }), "{error:?}");
+}
+
+#[tokio::test]
 async fn a_replaced_file_is_read_from_its_new_blocks() {
     let (file_system, client) = (connect(name_node(), "022"), Hdfs::shared().client());
     for content in ["old", "new"] {

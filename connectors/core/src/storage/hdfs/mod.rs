@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use hdfs_native::client;
+use hdfs_native::{HdfsError, client};
 use object_store::ObjectStore;
 use thalweg_hadoop::{
     hdfs::{self, CreateOptions, Namespace},
@@ -243,7 +243,7 @@ impl FileSystem for Hdfs {
         for _ in 0..2 {
             let file = connection.open(&path).await?;
             match connection.guard(file.read_all()).await {
-                Err(hdfs_native::HdfsError::BlocksNotFound(_)) => {}
+                Err(HdfsError::BlocksNotFound(_)) => {}
                 read => return read.map_err(|error| final_error(connection.call("read", &path), error)),
             }
         }
@@ -272,6 +272,19 @@ struct HdfsWriter {
     writer: Option<hdfs::FileWriter>,
 }
 
+impl HdfsWriter {
+    fn failure(&self, error: HdfsError) -> Error {
+        match final_error(self.connection.call("write", &self.path), error) {
+            // A former leader that is still committing writes the same files, so a retry may succeed.
+            Error::NotFound { path } => {
+                let source = "another writer has replaced or deleted it".into();
+                Error::Io { action: "write", path, source }
+            }
+            error => error,
+        }
+    }
+}
+
 /// The writer has retried what it can. Any other failure of a DataNode or NameNode restarts the task.
 #[async_trait]
 impl FileWriter for HdfsWriter {
@@ -279,18 +292,12 @@ impl FileWriter for HdfsWriter {
         let Some(writer) = &mut self.writer else {
             return Err(Error::Invalid(format!("cannot write `{}`: it is closed", self.path)));
         };
-        writer
-            .write(bytes)
-            .await
-            .map_err(|error| final_error(self.connection.call("write", &self.path), error))
+        writer.write(bytes).await.map_err(|error| self.failure(error))
     }
 
     async fn close(&mut self) -> Result<()> {
         let Some(writer) = &mut self.writer else { return Ok(()) };
-        writer
-            .close()
-            .await
-            .map_err(|error| final_error(self.connection.call("write", &self.path), error))?;
+        writer.close().await.map_err(|error| self.failure(error))?;
         self.writer = None;
         Ok(())
     }
