@@ -5,10 +5,11 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field, Fields, Schema};
 use datafusion::{
     common::{
-        DFSchema, DFSchemaRef, ExprSchema as _, JoinType, NullEquality, Result, tree_node::Transformed,
+        DFSchema, DFSchemaRef, ExprSchema as _, JoinType, NullEquality, Result, ScalarValue,
+        tree_node::Transformed,
     },
     logical_expr::{
         Expr, Join, LogicalPlan, LogicalPlanBuilder, Union, expr_rewriter::NamePreserver,
@@ -48,6 +49,7 @@ impl FloatRules<'_> {
         let plan =
             if self.retypes_nested { plan.transform_data(nested_floats::unify_columns)? } else { plan };
         let plan = if self.retypes { plan.transform_data(unify_columns)? } else { plan };
+        let plan = plan.transform_data(allow_null_decimals)?;
         if plan.transformed { plan.map_data(LogicalPlan::recompute_schema) } else { Ok(plan) }
     }
 
@@ -117,6 +119,33 @@ fn unify_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             }
         }
         other => Ok(Transformed::no(other)),
+    }
+}
+
+/// Makes a decimal column of `VALUES` nullable if a cell may overflow, which the planner does not expect.
+fn allow_null_decimals(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Values(mut values) = plan else { return Ok(Transformed::no(plan)) };
+    let fields = values.schema.fields().iter().enumerate().map(|(position, field)| {
+        let may_overflow = || values.values.iter().any(|row| constant(&row[position]).is_none());
+        let is_nullable = field.is_nullable() || field.data_type().is_decimal() && may_overflow();
+        Field::clone(field).with_nullable(is_nullable)
+    });
+    let fields = Fields::from_iter(fields);
+    let is_changed = fields != *values.schema.fields();
+    if is_changed {
+        values.schema = Arc::new(DFSchema::try_from(Schema::new(fields))?);
+    }
+    Ok(Transformed::new_transformed(LogicalPlan::Values(values), is_changed))
+}
+
+/// Returns the value of a literal that fits all the casts around it.
+fn constant(cell: &Expr) -> Option<ScalarValue> {
+    match cell {
+        Expr::Literal(value, _) => Some(value.clone()),
+        Expr::Alias(alias) => constant(&alias.expr),
+        Expr::Negative(operand) => constant(operand),
+        Expr::Cast(cast) => constant(&cast.expr)?.cast_to(cast.field.data_type()).ok(),
+        _ => None,
     }
 }
 
