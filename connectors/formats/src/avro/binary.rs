@@ -9,6 +9,8 @@ use crate::varint;
 pub const MAGIC: &[u8] = b"Obj\x01";
 pub const MARKER_BYTES: usize = 16;
 pub const TRUNCATED: DecodeError = DecodeError("it ends too early");
+/// Avro allows such an array, but its count cannot be checked against its size.
+pub const EMPTY_ITEMS: DecodeError = DecodeError("it has an array whose items take no bytes");
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, thiserror::Error)]
@@ -76,7 +78,7 @@ pub fn take_items<'a, E: From<DecodeError>>(
             take_item(input)?;
             // Otherwise a count alone could keep the loop running for ever.
             if input.len() == before {
-                return Err(DecodeError("it has an array whose items take no bytes").into());
+                return Err(EMPTY_ITEMS.into());
             }
         }
     }

@@ -2,12 +2,12 @@
 
 use std::{io::Read, sync::Arc};
 
-use arrow::array::RecordBatch;
+use arrow::{array::RecordBatch, datatypes::Fields};
 use bytes::{Buf as _, Bytes};
 use flate2::{Decompress, FlushDecompress, Status};
 
 use super::{
-    binary::{MARKER_BYTES, take, take_bytes, take_long},
+    binary::{EMPTY_ITEMS, MARKER_BYTES, take, take_bytes, take_long},
     header::Header,
     rows::RowReader,
 };
@@ -20,6 +20,7 @@ use crate::{
 const BLOCK_BYTES_MAX: usize = i32::MAX as usize;
 const TOO_LARGE: &str = "a block decompresses to more than 2 GB; write the file with a smaller sync interval";
 const CORRUPT: &str = "a compressed block is corrupt";
+const LEFT_OVER: &str = "a block has more bytes than its rows take";
 
 /// The batches of some whole blocks.
 pub struct BlockReader {
@@ -63,6 +64,10 @@ impl BlockReader {
             for _ in 0..count {
                 self.reader.read(&mut input, &mut rows)?;
             }
+            // Rows without bytes never use up the block, so its count alone could give rows for ever.
+            if input.len() == self.plain.len() {
+                return Err(LEFT_OVER.to_owned());
+            }
             self.plain.advance(self.plain.len() - input.len());
             self.rows_left -= count;
             room -= count;
@@ -74,7 +79,7 @@ impl BlockReader {
     fn has_rows(&mut self) -> Result<bool, String> {
         while self.rows_left == 0 {
             if !self.plain.is_empty() {
-                return Err("a block has more bytes than its rows take".to_owned());
+                return Err(LEFT_OVER.to_owned());
             }
             if self.stored.is_empty() {
                 return Ok(false);
@@ -120,6 +125,20 @@ impl BlockReader {
         };
         let plain = plain.ok_or(CORRUPT)?;
         if plain.len() > bytes_max { Err(TOO_LARGE) } else { Ok(plain.into()) }
+    }
+}
+
+/// Checks blocks before `arrow-avro` reads them, because it loops for ever on bytes after the last row.
+pub fn check(header: &Header, stored: Bytes, batch_rows: usize) -> Result<(), String> {
+    let reader = RowReader::new(header.checked_schema()?, &Fields::empty(), &[])?;
+    let mut blocks = BlockReader::new(Arc::new(reader), header.clone(), stored, batch_rows);
+    loop {
+        match blocks.next_batch() {
+            Ok(Some(_)) => {}
+            // Only the library reads such arrays.
+            Err(reason) if reason == EMPTY_ITEMS.0 => return Ok(()),
+            end => return end.map(drop),
+        }
     }
 }
 

@@ -13,6 +13,7 @@ pub use super::binary::MARKER_BYTES;
 use super::{
     binary::{file_header, take_metadata},
     calendar::Calendar,
+    schema::Schema,
 };
 use crate::{
     rebase::{self, SPARK_LEGACY, SPARK_VERSION},
@@ -69,8 +70,14 @@ impl Header {
     }
 
     /// Returns the amended schema.
-    pub fn schema(&self) -> Option<&str> {
+    fn schema(&self) -> Option<&str> {
         str::from_utf8(take_metadata(&mut &self.amended[..]).ok()?.get(SCHEMA)?).ok()
+    }
+
+    /// Parses the amended schema, and checks the limits that `arrow-avro` lacks.
+    pub fn checked_schema(&self) -> Result<Schema, String> {
+        let schema = Schema::parse(self.schema().ok_or("it is not UTF-8")?, &[])?;
+        schema.check_expanded().map(|()| schema)
     }
 
     /// Returns the names and field ids of the record's fields.

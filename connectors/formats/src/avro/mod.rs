@@ -113,6 +113,8 @@ pub(crate) fn read_chunks(
                         }))
                     }
                     None => {
+                        blocks::check(&container.header, blocks.clone(), batch_size)
+                            .map_err(|reason| corrupt(&url, reason.into()))?;
                         let builder =
                             ReaderBuilder::new().with_batch_size(batch_size).with_projection(projection);
                         let batches = container.reader(builder, blocks)?;
@@ -155,6 +157,9 @@ impl ContainerFile {
         };
         let header = Header::parse(&buffer.split_to(header_bytes))
             .ok_or_else(|| corrupt(url, "its header is malformed".into()))?;
+        header
+            .checked_schema()
+            .map_err(|reason| corrupt(url, format!("its schema is refused: {reason}").into()))?;
         let mut file = Self { url: url.to_owned(), chunks, header, amended: Fields::empty(), buffer };
         file.amended = file.reader(ReaderBuilder::new(), Bytes::new())?.schema().fields().clone();
         Ok(file)
@@ -168,9 +173,7 @@ impl ContainerFile {
     /// Returns `None` for what is left to `arrow-avro`: unions of several types, UUIDs, decimals of over 38
     /// digits, and arrays whose items take no bytes.
     fn row_reader(&self, projection: &[usize]) -> Option<Arc<RowReader>> {
-        let schema = schema::Schema::parse(self.header.schema()?, &[])
-            .ok()
-            .filter(|schema| !schema.has_empty_items())?;
+        let schema = self.header.checked_schema().ok().filter(|schema| !schema.has_empty_items())?;
         RowReader::new(schema, &self.amended, projection).ok().map(Arc::new)
     }
 

@@ -5,6 +5,11 @@ use std::{collections::HashMap, ops::Index};
 use arrow::datatypes::TimeUnit;
 use serde_json::{Map, Value};
 
+/// The limits of a schema in which each use of a name counts as a copy of its type. A few lines of names that
+/// use each other can stand for billions of types.
+const EXPANDED_TYPES_MAX: usize = 200_000;
+const EXPANDED_DEPTH_MAX: usize = 128;
+
 /// The position of a type in its [`Schema`].
 pub type TypeId = usize;
 
@@ -65,7 +70,17 @@ impl Schema {
             let json = serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?;
             schema.root = schema.add(&json, "")?;
         }
+        // Records within records take no bytes, so the size of a datum does not limit the time to skip them.
+        let mut count = 0;
+        for id in (0..schema.types.len()).filter(|id| matches!(schema[*id], Type::Record(_))) {
+            schema.count_expanded(id, true, 0, &mut count)?;
+        }
         Ok(schema)
+    }
+
+    /// Fails if the schema is recursive or too large to become an Arrow schema, which has no names for types.
+    pub fn check_expanded(&self) -> Result<(), String> {
+        self.count_expanded(self.root, false, 0, &mut 0)
     }
 
     /// Returns the schema with a record at its root. Any other type, such as the `string` of a key, becomes the
@@ -111,6 +126,30 @@ impl Schema {
             };
         }
         self.types.iter().any(|own| matches!(own, Type::Array(item) if is_empty[*item]))
+    }
+
+    fn count_expanded(
+        &self,
+        id: TypeId,
+        only_records: bool,
+        depth: usize,
+        count: &mut usize,
+    ) -> Result<(), String> {
+        *count += 1;
+        if *count > EXPANDED_TYPES_MAX {
+            return Err(format!("it expands to more than {EXPANDED_TYPES_MAX} types"));
+        }
+        if depth > EXPANDED_DEPTH_MAX {
+            return Err(format!("it is recursive, or nested more than {EXPANDED_DEPTH_MAX} levels deep"));
+        }
+        let mut inner = |id: TypeId| self.count_expanded(id, only_records, depth + 1, count);
+        match &self[id] {
+            Type::Record(fields) => fields.iter().try_for_each(|field| inner(field.type_id)),
+            _ if only_records => Ok(()),
+            Type::Array(item) | Type::Map(item) => inner(*item),
+            Type::Union(branches) => branches.iter().copied().try_for_each(inner),
+            _ => Ok(()),
+        }
     }
 
     fn push(&mut self, added: Type) -> TypeId {
@@ -287,4 +326,31 @@ fn attribute<'a, T>(
 
 fn strings(values: &[Value]) -> Vec<String> {
     values.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns records of which each holds the one before it, and `second` with that one's name for `NAME`.
+    fn nested(levels: usize, second: &str) -> Result<Schema, String> {
+        let mut text = r#"{"type":"record","name":"r0","fields":[]}"#.to_owned();
+        for level in 1..=levels {
+            let second = second.replace("NAME", &format!("r{}", level - 1));
+            let fields = format!(r#"{{"name":"a","type":{text}}},{{"name":"b","type":{second}}}"#);
+            text = format!(r#"{{"type":"record","name":"r{level}","fields":[{fields}]}}"#);
+        }
+        Schema::parse(&text, &[])
+    }
+
+    #[test]
+    fn names_may_not_expand_without_limit() {
+        let too_large = "it expands to more than 200000 types";
+        assert_eq!(nested(10, r#""NAME""#).unwrap().check_expanded(), Ok(()));
+        assert_eq!(nested(30, r#""NAME""#).unwrap_err(), too_large);
+        // A record from a registry may have this schema, because each union takes a byte.
+        assert_eq!(nested(30, r#"["null","NAME"]"#).unwrap().check_expanded().unwrap_err(), too_large);
+        let recursive = nested(1, r#"["null","r1"]"#).unwrap();
+        assert!(recursive.check_expanded().unwrap_err().starts_with("it is recursive"));
+    }
 }

@@ -12,6 +12,7 @@ use arrow_avro::{
     writer::{WriterBuilder, format::AvroOcfFormat},
 };
 use futures::FutureExt as _;
+use thalweg_plan::functions::zone::Zone;
 
 use super::*;
 use crate::schema::cast;
@@ -100,5 +101,25 @@ fn a_block_above_the_limit_is_refused_with_each_codec() {
         let mut blocks = blocks(&file(&rows(), Some(codec)), &[0]);
         blocks.block_bytes_max = 1000;
         assert!(blocks.next_batch().unwrap_err().contains("decompresses to more than"));
+    }
+}
+
+#[test]
+fn bytes_after_the_rows_of_a_block_are_noticed() {
+    // `arrow-avro` reads the union.
+    for (field_type, count) in [(r#"["int","string"]"#, 1), (r#""null""#, i64::MAX)] {
+        let schema =
+            format!(r#"{{"type":"record","name":"r","fields":[{{"name":"a","type":{field_type}}}]}}"#);
+        let marker = [7; binary::MARKER_BYTES];
+        let mut file = binary::file_header(&[(&b"avro.schema"[..], schema.as_bytes())].into(), &marker);
+        binary::put_long(&mut file, count);
+        binary::put_bytes(&mut file, &[0, 2, 4]);
+        file.extend(marker);
+        let chunks = stream::iter([Ok(Bytes::from(file))]).boxed();
+        let table = Arc::new(Schema::empty());
+        let calendar = Calendar { is_julian: false, zone: Zone::UTC };
+        let mut batches = read_chunks(String::new(), chunks, Arc::clone(&table), table, calendar, 64);
+        let error = batches.try_next().now_or_never().unwrap().unwrap_err();
+        assert!(error.to_string().contains("more bytes than its rows take"), "{error}");
     }
 }
