@@ -15,6 +15,8 @@ use thalweg_formats::avro::binary::{
 pub type Decoded<T> = Result<T, Cause>;
 
 const BLOCK_BYTES_MAX: u64 = 1 << 30;
+/// Three bytes of Snappy give at most 64.
+const SNAPPY_RATIO_MAX: usize = 22;
 
 /// An Avro type, reduced to how its values are encoded.
 #[derive(Debug, Clone)]
@@ -104,7 +106,15 @@ pub fn for_each_record(file: &[u8], mut each: impl FnMut(Value<'_>) -> Decoded<(
         }
         let mut records = &block[..];
         for _ in 0..count {
+            let before = records.len();
             each(take_value(&mut records, &encoding)?)?;
+            // Otherwise a count alone could give records for ever.
+            if records.len() == before {
+                return Err("its records take no bytes".into());
+            }
+        }
+        if !records.is_empty() {
+            return Err("a block has more bytes than its records take".into());
         }
     }
     Ok(())
@@ -121,8 +131,16 @@ fn decompress<'a>(codec: &[u8], block: &'a [u8]) -> Decoded<Cow<'a, [u8]>> {
             _ = zstd::Decoder::with_buffer(block)?.take(BLOCK_BYTES_MAX).read_to_end(&mut plain)?
         }
         b"snappy" => {
-            let (compressed, _checksum) = block.split_last_chunk::<4>().ok_or(TRUNCATED)?;
+            let (compressed, checksum) = block.split_last_chunk::<4>().ok_or(TRUNCATED)?;
+            if snap::raw::decompress_len(compressed)? > compressed.len() * SNAPPY_RATIO_MAX {
+                return Err("a block states an impossible length".into());
+            }
             plain = snap::raw::Decoder::new().decompress_vec(compressed)?;
+            let mut found = flate2::Crc::new();
+            found.update(&plain);
+            if found.sum().to_be_bytes() != *checksum {
+                return Err("a block does not match its checksum".into());
+            }
         }
         other => {
             return Err(format!("the codec `{}` is not supported", String::from_utf8_lossy(other)).into());
@@ -199,5 +217,48 @@ fn skip<'a>(input: &mut &'a [u8], encoding: &'a Encoding) -> Decoded<()> {
         Encoding::Bytes => take_bytes(input).map(drop).map_err(Cause::from),
         Encoding::Record(fields) => fields.iter().try_for_each(|(_, field)| skip(input, field)),
         other => take_value(input, other).map(drop),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_formats::avro::binary::{file_header, put_bytes, put_long};
+
+    use super::*;
+
+    /// Returns the number of records in a file of one block, or the error.
+    fn count(schema: &str, codec: &str, stated: i64, block: &[u8]) -> String {
+        let marker = [7; MARKER_BYTES];
+        let metadata = [(&b"avro.schema"[..], schema.as_bytes()), (b"avro.codec", codec.as_bytes())];
+        let mut file = file_header(&metadata.into(), &marker);
+        put_long(&mut file, stated);
+        put_bytes(&mut file, block);
+        file.extend(marker);
+        let mut records = 0;
+        let read = for_each_record(&file, |_| {
+            records += 1;
+            Ok(())
+        });
+        read.map_or_else(|error| error.to_string(), |()| records.to_string())
+    }
+
+    #[test]
+    fn a_wrong_count_is_noticed() {
+        assert_eq!(count(r#""int""#, "null", 2, &[2, 4]), "2");
+        for stated in [1, -2] {
+            assert_eq!(
+                count(r#""int""#, "null", stated, &[2, 4]),
+                "a block has more bytes than its records take"
+            );
+        }
+        assert_eq!(count(r#""null""#, "null", i64::MAX, &[]), "its records take no bytes");
+    }
+
+    #[test]
+    fn a_damaged_snappy_block_is_noticed() {
+        let read = |block: &[u8]| count(r#""int""#, "snappy", 1, block);
+        assert_eq!(read(b"\x01\0\x02\x3c\x0c\x8e\xa1"), "1");
+        assert_eq!(read(b"\x01\0\x04\x3c\x0c\x8e\xa1"), "a block does not match its checksum");
+        assert_eq!(read(b"\xff\xff\xff\xff\x0f\0\0\0\0"), "a block states an impossible length");
     }
 }
