@@ -273,9 +273,10 @@ fn alter(
         }
         _ if !is_column || (is_conditional && is_known == (verb == "ADD")) => return Ok(()),
         "ADD" if definition.first() == Some(&Token::LParen) => {
-            let list = split(&definition[1..definition.len() - 1]);
+            let list = split(definition.get(1..definition.len() - 1).unwrap_or_default());
             return list
-                .into_iter()
+                // An item begins with a name and not with another list, which limits the recursion.
+                .filter(|one| optional(skip(one, &["COLUMN"])).first().and_then(name).is_some())
                 .try_for_each(|one| alter(&[&clause[..1], one].concat(), columns, read, stated));
         }
         "ADD" | "MODIFY" => (Some(old), definition),
@@ -420,6 +421,8 @@ mod tests {
             ),
             ("SET STATEMENT x = 1 FOR ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "a b c?"),
             ("ALTER TABLE other.t DROP a", "a b c"),
+            ("ALTER TABLE t ADD (", "a b c"),
+            ("ALTER TABLE t ADD ((d INT))", "a b c"),
             ("REPLACE INTO `percona`.`checksums` (db, tbl) SELECT COUNT(*) FROM t", "a b c"),
             ("INSERT INTO mysql.rds_heartbeat2 (id) VALUES (1)", "a b c"),
             ("DROP TEMPORARY TABLE t", "a b c"),

@@ -255,12 +255,13 @@ impl BinlogTable {
                 continue;
             }
             let is_unsigned = column.readers.first().is_some_and(|(_, converter)| converter.is_unsigned);
+            let before = row.len();
             let value = logged_values::read(&mut row, column.kind, &column.metadata, is_unsigned)
                 .map_err(|_| damaged())?;
             for ((reader, converter), value) in
                 column.readers.iter().zip(std::iter::repeat_n(value, column.readers.len()))
             {
-                push(*reader, &converter.convert(value).ok_or_else(damaged)?)?;
+                push(*reader, &converter.convert(value, before - row.len()).ok_or_else(damaged)?)?;
             }
         }
         layout.missing.iter().try_for_each(|reader| push(*reader, &Value::NULL))?;

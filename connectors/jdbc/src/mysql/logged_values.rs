@@ -1,7 +1,11 @@
 //! Converts a value in a binlog to the one that `types::selected` would have the server send, so that one decoder
 //! rounds and refuses both alike.
 
-use std::{io, net::Ipv4Addr, net::Ipv6Addr};
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr},
+    panic::{AssertUnwindSafe, catch_unwind},
+};
 
 use arrow::datatypes::DataType;
 use mysql_async::{Value, binlog::value::BinlogValue, consts::ColumnType};
@@ -88,13 +92,12 @@ impl ValueConverter {
         })
     }
 
-    /// Returns `None` if the log has a value of another type.
-    pub fn convert(&self, value: BinlogValue<'_>) -> Option<Value> {
+    /// Converts a value of `stored_bytes` in the log. Returns `None` if it is damaged or of another type.
+    pub fn convert(&self, value: BinlogValue<'_>, stored_bytes: usize) -> Option<Value> {
         let value = match value {
             BinlogValue::Value(value) => value,
             BinlogValue::Jsonb(json) => {
-                let mut text = String::new();
-                return json_text::push(&mut text, &json).ok().map(|()| text.into());
+                return without_panic(|| json_text::of(&json, stored_bytes)).ok().map(Value::from);
             }
             BinlogValue::JsonDiff(_) => return None,
         };
@@ -109,7 +112,7 @@ impl ValueConverter {
             }
             (Type::Bit(_), Value::Bytes(bytes)) if !self.is_binary => Value::UInt(number(&bytes)),
             (Type::Decimal(..), Value::Bytes(text)) if self.is_string => {
-                without_leading_zeros(std::str::from_utf8(&text).ok()?).into()
+                without_leading_zeros(std::str::from_utf8(&text).ok()?)?.into()
             }
             (Type::Text, Value::Bytes(bytes)) if !self.characters.is_empty() => {
                 String::from_iter(bytes.iter().map(|byte| self.characters[usize::from(*byte)])).into()
@@ -217,8 +220,13 @@ pub fn read<'a>(
             let number = row.checked_eat_u24_le().ok_or(io::ErrorKind::UnexpectedEof)?;
             Ok(BinlogValue::Value(Value::Int((i64::from(number) << 40) >> 40)))
         }
-        _ => row.parse((kind, metadata, is_unsigned, false)),
+        _ => without_panic(|| row.parse((kind, metadata, is_unsigned, false))),
     }
+}
+
+/// `mysql_common` panics on some damaged values, such as a decimal whose scale is above its precision.
+fn without_panic<T>(parse: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    catch_unwind(AssertUnwindSafe(parse)).unwrap_or_else(|_| Err(io::ErrorKind::InvalidData.into()))
 }
 
 /// Returns a point and the first digits of the microseconds, or nothing for no digits.
