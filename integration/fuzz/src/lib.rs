@@ -1,9 +1,13 @@
 //! The code under test, the shared checks and the seed corpus for the targets in `fuzz_targets`.
 //!
 //! The product's decoders of untrusted input are included by `#[path]`, so that the build needs neither
-//! DataFusion nor a server. See `docs/internals/testing/fuzzing.md`.
+//! DataFusion nor a server. A target includes them itself if their names would clash with those here. See
+//! `docs/internals/testing/fuzzing.md`.
 
-// The files from `sql` import those from `plan` under that crate's name.
+// The included files import each other under the names of their crates.
+#[cfg(not(feature = "formats"))]
+extern crate self as thalweg_formats;
+extern crate self as thalweg_hadoop;
 extern crate self as thalweg_plan;
 
 pub mod allocation;
@@ -62,6 +66,8 @@ pub mod catalog;
 pub mod parser;
 
 // The data exchange between workers.
+#[path = "../../../sql/plan/src/unchecked.rs"]
+pub mod unchecked;
 #[path = "../../../worker/src/watermark.rs"]
 pub mod watermark;
 #[path = "../../../worker/src/own_bytes.rs"]
@@ -71,11 +77,13 @@ pub mod with_schema;
 #[path = "../../../worker/src/exchange"]
 pub mod exchange {
     //! Only the wire formats of the exchange.
+    pub mod credit;
     pub mod event;
     pub mod fetch_failed;
     pub mod frame;
     pub mod block;
     pub mod block_check;
+    pub mod packed;
 }
 
 // The session between JobManager and worker.
@@ -103,6 +111,9 @@ pub mod rpc {
     pub mod protection;
     pub mod codec;
     pub mod digest;
+    pub mod sasl {
+        pub use super::{error::Fault, protection::SecurityLayer};
+    }
 
     /// Calls the constructor, which only this module may.
     pub fn security_layer(
@@ -112,5 +123,36 @@ pub mod rpc {
         protection::SecurityLayer::new(wrapper, buffer_bytes).ok()
     }
 }
+
+// The Hive metastore's Thrift.
+#[path = "../../../hadoop/metastore/src/value.rs"]
+pub mod value;
+#[path = "../../../hadoop/metastore/src/model.rs"]
+pub mod metastore_model;
+#[path = "../../../hadoop/metastore/src/transport.rs"]
+pub mod transport;
+#[path = "../../../hadoop/metastore/src/protocol.rs"]
+pub mod protocol;
+
+// Flume's Avro RPC.
+#[path = "../../../connectors/formats/src/varint.rs"]
+pub mod varint;
+#[path = "../../../connectors/formats/src/avro"]
+pub mod avro {
+    //! Only the binary encoding.
+    pub mod binary;
+}
+#[path = "../../../connectors/flume/src/rpc"]
+pub mod flume {
+    //! Only what needs no socket.
+    pub mod binary;
+    pub mod message;
+    pub mod frame;
+    pub mod deflate;
+}
+
+// YARN's aggregated logs.
+#[path = "../../../deploy/yarn/src/logs/tfile.rs"]
+pub mod tfile;
 
 pub mod seeds;

@@ -22,7 +22,7 @@ pub static SCHEMA: LazyLock<SchemaRef> = LazyLock::new(|| {
     ]))
 });
 
-fn rows() -> RecordBatch {
+pub fn rows() -> RecordBatch {
     let texts = [Some("a text that is not inlined"), None, Some("short")];
     let words: DictionaryArray<Int32Type> = texts.into_iter().collect();
     let lists = [Some(vec![Some(1), None]), None, Some(vec![])];
