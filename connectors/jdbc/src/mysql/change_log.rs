@@ -11,7 +11,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use mysql_async::{
     BinlogStream,
     binlog::{
-        StatusVarKey,
+        BinlogChecksumAlg, EventType, StatusVarKey,
         events::{Event, EventData, RowsEventData, StatusVarVal, StatusVars, TableMapEvent},
     },
 };
@@ -147,6 +147,13 @@ impl MySqlLog {
 
     async fn apply(&mut self, event: &Event, changes: &mut ChangeBuffer) -> DriverResult<()> {
         let header = event.header();
+        if has_wrong_checksum(event) {
+            return Err(permanent(format!(
+                "an event after byte {} of the binlog {} does not match its checksum: ask the administrator to \
+                 check the disk, and start the job without state",
+                self.read_bytes, self.offset.file
+            )));
+        }
         // Events that the server makes up, and those within a compressed transaction, have no position.
         self.read_bytes = self.read_bytes.max(header.log_pos().into());
         match event
@@ -462,4 +469,17 @@ impl ChangeLog for MySqlLog {
     fn with_declared_types(&self, table: usize, rows: RecordBatch) -> DriverResult<RecordBatch> {
         self.tables[table].with_local_times(rows).map_err(|error| permanent(error.to_string()))
     }
+}
+
+/// By default, a server sends its binlog unchecked. Events without a time are not from the file, and the server
+/// changes a file's first event as it sends it.
+fn has_wrong_checksum(event: &Event) -> bool {
+    let header = event.header();
+    let is_stored =
+        header.timestamp() != 0 && header.event_type_raw() != EventType::FORMAT_DESCRIPTION_EVENT as u8;
+    // The events within a compressed transaction have no checksum of their own.
+    let stated = event.checksum().filter(|_| is_stored && event.footer().get_checksum_enabled());
+    stated.is_some_and(|stated| {
+        u32::from_le_bytes(stated) != event.calc_checksum(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32)
+    })
 }

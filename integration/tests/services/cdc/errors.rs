@@ -1,5 +1,11 @@
 //! A server or a change that would make the changelog wrong gets one error that says what to ask for.
 
+use std::{
+    fs::{self, File},
+    os::unix::fs::FileExt as _,
+    path::PathBuf,
+};
+
 use thalweg_integration::{
     mysql::{MySql, Product},
     postgres::Postgres,
@@ -35,6 +41,21 @@ async fn a_server_that_logs_no_rows_is_refused() {
         let server = Server { kind, database };
         server.create("t", "id int").await;
         server.changes("id INT", "t", "").fails_with(&[expected, "ask the administrator"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_damaged_binlog_fails_the_job() {
+    for server in [Kind::MySqlWithoutGtids, Kind::MariaDb].map(Server::start) {
+        server.create("t", "v varchar(20)").await;
+        server.run("INSERT INTO t VALUES (REVERSE('tcatni'))").await;
+        let files = server.run("SHOW BINARY LOGS").await;
+        let name = files.lines().last().unwrap().split(',').next().unwrap();
+        let path = PathBuf::from(server.run("SELECT @@log_bin_basename").await).with_file_name(name);
+        let offset = fs::read(&path).unwrap().windows(6).position(|bytes| bytes == b"intact").unwrap();
+        File::options().write(true).open(&path).unwrap().write_all_at(b"broken", offset as u64).unwrap();
+        let changelog = server.changes("", "t", ", 'scan.startup.mode' = 'earliest-offset'");
+        changelog.fails_with(&[name, "does not match its checksum"]).await;
     }
 }
 
