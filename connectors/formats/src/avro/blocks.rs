@@ -93,8 +93,10 @@ impl BlockReader {
             self.stored.advance(self.stored.len() - rest.len());
             self.plain = self.decompress(block)?;
             // Otherwise a count alone could give rows for ever.
-            if self.plain.is_empty() {
-                self.rows_left = 0;
+            if self.plain.is_empty() && self.rows_left > 0 {
+                return Err(
+                    "a block has rows without bytes; a file needs a field that is not always null".to_owned()
+                );
             }
         }
         Ok(true)
