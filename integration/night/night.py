@@ -36,6 +36,8 @@ def main() -> None:
             "security.impersonation.enabled": "true",
             "security.spnego.enabled": "true",
             "security.spnego.keytab": site.kerberos / "http.keytab",
+            # The default history takes longer to fill than the part without kills, and would hide a leak.
+            "jobstore.max-capacity": "100",
         }
         site.start()
         workloads = [
