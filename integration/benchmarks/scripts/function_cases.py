@@ -304,6 +304,13 @@ AGGREGATES = [
     grouped("FIRST_VALUE", NUMBER, "FIRST_VALUE(n)", "first(n)"),
     grouped("LAST_VALUE", NUMBER, "LAST_VALUE(n)", "last(n)"),
     grouped("PERCENTILE", NUMBER, "PERCENTILE(x, 0.9)", "quantile_cont(x, 0.9)", can_repeat=False),
+    *(
+        grouped(name, NUMBER, f"{name}(0.9) WITHIN GROUP (ORDER BY x)", can_repeat=False)
+        for name in ("PERCENTILE_CONT", "PERCENTILE_DISC")
+    ),
+    *(grouped(name, NUMBER, f"{name}(x, u)") for name in ("COVAR_POP", "COVAR_SAMP")),
+    grouped("CORR", NUMBER, "CORR(x, u)", "nullif(corr(x, u), 'nan')"),
+    *(grouped(name, BOOLEAN, f"{name}(flag)") for name in ("BOOL_AND", "BOOL_OR")),
     grouped("ARRAY_AGG", SET, "ARRAY_AGG(n)", can_repeat=False),
     grouped("COLLECT", MAP, "COLLECT(k3)", "histogram(k3)", can_repeat=False),
     grouped("LISTAGG", SIZE, "LISTAGG(w)", can_repeat=False),
@@ -366,7 +373,8 @@ FAMILIES = {
 
 # The functions of docs/sql/functions.md that have no case, by reason.
 UNMEASURED = {
-    "another name": "BTRIM CEILING CHARACTER_LENGTH GROUPING_ID STDDEV SUBSTR TRANSLATE3 VARIANCE",
+    "another name": "BTRIM CEILING CHARACTER_LENGTH EVERY GROUPING_ID STDDEV SUBSTR TRANSLATE3 VARIANCE",
+    "no answer to compare": "ANY_VALUE",
     "one value for a query": "CURRENT_DATABASE E GROUP_ID PI SOURCE_WATERMARK TYPEOF",
     "one value for a batch": "CURRENT_DATE CURRENT_ROW_TIMESTAMP CURRENT_TIME CURRENT_TIMESTAMP "
     "CURRENT_WATERMARK LOCALTIME LOCALTIMESTAMP NOW PROCTIME",
