@@ -10,7 +10,7 @@ pub const MAGIC: &[u8] = b"Obj\x01";
 pub const MARKER_BYTES: usize = 16;
 pub const TRUNCATED: DecodeError = DecodeError("it ends too early");
 /// Avro allows such an array, but its count cannot be checked against its size.
-pub const EMPTY_ITEMS: DecodeError = DecodeError("it has an array whose items take no bytes");
+const EMPTY_ITEMS: DecodeError = DecodeError("it has an array whose items take no bytes");
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@ use bytes::{Buf as _, Bytes};
 use flate2::{Decompress, FlushDecompress, Status};
 
 use super::{
-    binary::{EMPTY_ITEMS, MARKER_BYTES, take, take_bytes, take_long},
+    binary::{MARKER_BYTES, take, take_bytes, take_long},
     header::Header,
     rows::RowReader,
 };
@@ -134,14 +134,8 @@ impl BlockReader {
 pub fn check(header: &Header, stored: Bytes, batch_rows: usize) -> Result<(), String> {
     let reader = RowReader::new(header.checked_schema()?, &Fields::empty(), &[])?;
     let mut blocks = BlockReader::new(Arc::new(reader), header.clone(), stored, batch_rows);
-    loop {
-        match blocks.next_batch() {
-            Ok(Some(_)) => {}
-            // Only the library reads such arrays.
-            Err(reason) if reason == EMPTY_ITEMS.0 => return Ok(()),
-            end => return end.map(drop),
-        }
-    }
+    while blocks.next_batch()?.is_some() {}
+    Ok(())
 }
 
 /// Stops once it has more than `bytes_max`.

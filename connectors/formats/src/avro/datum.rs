@@ -3,12 +3,14 @@
 use serde_json::Value;
 
 use super::{
-    binary::{DecodeError, put_bytes, put_long, take, take_bytes, take_items, take_long},
+    binary::{DecodeError, put_bytes, put_long, take, take_bytes, take_count, take_items, take_long},
     schema::{Schema, Type, TypeId},
 };
 
 /// Limits the stack that a value of a recursive type takes.
 const DEPTH_MAX: usize = 256;
+/// Limits the time that `arrow-avro` spends on a damaged count.
+const EMPTY_ITEMS_MAX: u64 = 1_000_000;
 
 /// Removes a `fixed` of this size, or else a `string` or `bytes`.
 #[inline]
@@ -43,13 +45,31 @@ pub fn skip(input: &mut &[u8], schema: &Schema, id: TypeId, depth: usize) -> Res
         }
         Type::String => _ = take_bytes(input)?,
         Type::Bytes(size) | Type::Decimal { size, .. } => _ = take_sized(input, *size)?,
-        Type::Array(item) => take_items(input, |input| inner(input, *item))?,
+        Type::Array(item) => skip_array(input, |input| inner(input, *item))?,
         Type::Map(value) => take_items(input, |input| {
             take_bytes(input)?;
             inner(input, *value)
         })?,
         Type::Union(branches) => take_choice(input, branches).and_then(|branch| inner(input, *branch))?,
         Type::Record(fields) => fields.iter().try_for_each(|field| inner(input, field.type_id))?,
+    }
+    Ok(())
+}
+
+/// Unlike [`take_items`], accepts items that take no bytes, such as those of an `array<null>`.
+fn skip_array(input: &mut &[u8], skip_item: impl Fn(&mut &[u8]) -> Result<(), String>) -> Result<(), String> {
+    let mut empty_items = 0_u64;
+    while let count @ 1.. = take_count(input)? {
+        let before = input.len();
+        skip_item(input)?;
+        if input.len() == before {
+            empty_items = empty_items.saturating_add(count);
+        } else {
+            (1..count).try_for_each(|_| skip_item(input))?;
+        }
+    }
+    if empty_items > EMPTY_ITEMS_MAX {
+        return Err(format!("it has an array of more than {EMPTY_ITEMS_MAX} items that take no bytes"));
     }
     Ok(())
 }

@@ -104,22 +104,44 @@ fn a_block_above_the_limit_is_refused_with_each_codec() {
     }
 }
 
+/// Counts the rows of a file with one block.
+fn count_rows(field_types: &[&str], count: i64, block: &[u8]) -> Result<usize> {
+    let field = |(index, field_type)| format!(r#"{{"name":"f{index}","type":{field_type}}}"#);
+    let fields = Vec::from_iter(field_types.iter().enumerate().map(field)).join(",");
+    let schema = format!(r#"{{"type":"record","name":"r","fields":[{fields}]}}"#);
+    let marker = [7; binary::MARKER_BYTES];
+    let mut file = binary::file_header(&[(&b"avro.schema"[..], schema.as_bytes())].into(), &marker);
+    binary::put_long(&mut file, count);
+    binary::put_bytes(&mut file, block);
+    file.extend(marker);
+    let chunks = stream::iter([Ok(Bytes::from(file))]).boxed();
+    let table = Arc::new(Schema::empty());
+    let calendar = Calendar { is_julian: false, zone: Zone::UTC };
+    let batches = read_chunks(String::new(), chunks, Arc::clone(&table), table, calendar, 64);
+    batches.try_fold(0, async |rows, batch| Ok(rows + batch.num_rows())).now_or_never().unwrap()
+}
+
+const NULLS: &str = r#"{"type":"array","items":"null"}"#;
+
 #[test]
 fn bytes_after_the_rows_of_a_block_are_noticed() {
-    // `arrow-avro` reads the union.
-    for (field_type, count) in [(r#"["int","string"]"#, 1), (r#""null""#, i64::MAX)] {
-        let schema =
-            format!(r#"{{"type":"record","name":"r","fields":[{{"name":"a","type":{field_type}}}]}}"#);
-        let marker = [7; binary::MARKER_BYTES];
-        let mut file = binary::file_header(&[(&b"avro.schema"[..], schema.as_bytes())].into(), &marker);
-        binary::put_long(&mut file, count);
-        binary::put_bytes(&mut file, &[0, 2, 4]);
-        file.extend(marker);
-        let chunks = stream::iter([Ok(Bytes::from(file))]).boxed();
-        let table = Arc::new(Schema::empty());
-        let calendar = Calendar { is_julian: false, zone: Zone::UTC };
-        let mut batches = read_chunks(String::new(), chunks, Arc::clone(&table), table, calendar, 64);
-        let error = batches.try_next().now_or_never().unwrap().unwrap_err();
+    // `arrow-avro` reads the union and the array.
+    for (field_type, count) in [(r#"["int","string"]"#, 1), (r#""null""#, i64::MAX), (NULLS, 1)] {
+        let error = count_rows(&[field_type], count, &[2, 0, 4]).unwrap_err();
         assert!(error.to_string().contains("more bytes than its rows take"), "{error}");
     }
+}
+
+#[test]
+fn an_array_of_nulls_is_skipped_up_to_its_limit() {
+    let field_types = [r#""boolean""#, NULLS];
+    let row = |items: i64| {
+        let mut bytes = vec![1];
+        binary::put_long(&mut bytes, items);
+        bytes.push(0);
+        bytes
+    };
+    assert_eq!(count_rows(&field_types, 2, &[row(3), row(1_000_000)].concat()).unwrap(), 2);
+    let error = count_rows(&field_types, 1, &row(1_000_001)).unwrap_err();
+    assert!(error.to_string().contains("more than 1000000 items that take no bytes"), "{error}");
 }
