@@ -51,6 +51,18 @@ fn a_lost_value_stops_the_job_or_warns_its_client() {
                 0,
                 "rounded to 18 digits",
             ),
+            (
+                "SELECT s || '1' BETWEEN s || '2' AND n FROM (SELECT n, CAST(n AS STRING) || \
+                 '.000000000000000000' AS s FROM numbers)",
+                0,
+                "rounded to 18 digits",
+            ),
+            (
+                "SELECT s || '1' IN (s || '2', n) FROM (SELECT n, CAST(n AS STRING) || \
+                 '.000000000000000000' AS s FROM numbers)",
+                0,
+                "rounded to 18 digits",
+            ),
             ("TABLE 'words.csv'", 0, "taken as the header"),
         ] {
             let ran = run(sql);

@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// `comparison_cast(value, NULL of the common type [, NULL of a wider type])`. The common type is that of a bare
-/// NULL if the value has it already.
+/// NULL if the value has it already, and STRING if the value may be compared with another string.
 pub const COMPARISON_CAST: &str = "comparison_cast";
 
 /// The type in which a string is compared with an exact number. Holds every integer.
@@ -102,17 +102,33 @@ fn keep_order(strings: &ArrayRef, rounded: ArrayRef, common: &DataType) -> Resul
     if (0..strings.len()).all(|row| long_text(row).is_none()) {
         return Ok(rounded);
     }
-    if matches!(common, DataType::Decimal128(_, 18..)) {
+    if has_no_spare_digit(common) || common.is_string() {
         guarantees::warn(
             "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
              DECIMAL that holds its digits",
         );
+    }
+    if has_no_spare_digit(common) {
         return Ok(rounded);
     }
     let numbers = rounded.as_primitive::<Decimal128Type>().iter().enumerate();
     let corrected =
         numbers.map(|(row, number)| long_text(row).map_or(number, |text| parse_decimal_to_odd(text, 38, 18)));
     Ok(Arc::new(Decimal128Array::from_iter(corrected).with_data_type(STRING_NUMBER)))
+}
+
+fn has_no_spare_digit(common: &DataType) -> bool {
+    matches!(common, DataType::Decimal128(_, 18..))
+}
+
+/// Makes a widened string warn of its rounding, because no order is kept between two long strings.
+fn mark_beside_string(operand: &mut Expr, schema: &DFSchema) {
+    if let Expr::ScalarFunction(call) = operand
+        && call.name() == COMPARISON_CAST
+        && !has_no_spare_digit(&type_of(&call.args[1], schema))
+    {
+        call.args[1] = lit(ScalarValue::Utf8(None));
+    }
 }
 
 /// Returns how far after the point a number's last digit other than 0 is.
@@ -259,6 +275,10 @@ pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
                 let changed = match &mut part {
                     Expr::Alias(alias) if alias.name.starts_with(COMMON_EXPRESSION) => {
                         let changed = widen(&mut alias.expr, &schema)?;
+                        if changed {
+                            // Its comparisons are in other nodes.
+                            mark_beside_string(&mut alias.expr, &schema);
+                        }
                         is_retyped |= changed;
                         changed
                     }
@@ -282,6 +302,9 @@ fn widen_all(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<bool> {
         changed |= widen(operand, schema)?;
     }
     let types: Vec<_> = operands.iter().map(|operand| type_of(operand, schema)).collect();
+    if types.iter().filter(|found| **found == STRING_NUMBER).count() > 1 {
+        operands.iter_mut().for_each(|operand| mark_beside_string(operand, schema));
+    }
     let Some(wide) = [ANY_DECIMAL, STRING_NUMBER].into_iter().find(|wide| types.contains(wide)) else {
         return Ok(changed);
     };
