@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    net::TcpListener,
     time::{Duration, SystemTime},
 };
 
@@ -147,6 +148,31 @@ fn each_file_is_in_one_group_and_a_hostile_name_is_passed_over() {
     assert_eq!(output(&site), ["a", "b", "c", "d"]);
     let shown = site.stdout(&["schedule", "show", "etl"]);
     assert!(shown.contains("a match gets no run") && shown.contains("rename it"), "{shown}");
+}
+
+#[test]
+fn an_old_file_that_is_moved_in_right_after_the_schedule_starts_a_run() {
+    let site = Site::for_cluster();
+    let _cluster = start(&site);
+    site.write("in/earlier.csv", "");
+    site.write("old.csv", "");
+    let file = File::open(site.path("old.csv")).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(7_200)).unwrap();
+    add(&site, NOTHING, &["--when-files", "$SITE/in at least 1"]);
+    fs::rename(site.path("old.csv"), site.path("in/old.csv")).unwrap();
+    let runs = wait_for_runs(&site, "FINISHED", 1);
+    assert!(runs.contains("old.csv") && !runs.contains("earlier.csv"), "{runs}");
+}
+
+#[test]
+fn adding_a_schedule_warns_if_its_first_listing_does_not_end() {
+    let site = Site::for_cluster();
+    let _cluster = start(&site);
+    let silent_namenode = TcpListener::bind("127.0.0.1:0").unwrap();
+    let folder = format!("hdfs://{}/in at least 1", silent_namenode.local_addr().unwrap());
+    site.write("etl.sql", NOTHING);
+    let added = site.run(&["schedule", "add", "etl", "etl.sql", "--when-files", &folder]);
+    assert!(added.code == 0 && added.stderr.contains("has not been listed yet"), "{}", added.stderr);
 }
 
 #[test]
