@@ -45,7 +45,8 @@ impl JobMaster {
         }
     }
 
-    /// Waits for a commit that the previous leader has left open, since both would commit the same output.
+    /// Commits the restored checkpoint's output. Does nothing while a commit is open, which would commit the
+    /// same output; the end of that commit calls this again.
     fn recover_output(&mut self) {
         if let Some(checkpoints) = &self.checkpoints
             && self.stage == Stage::Executing

@@ -42,7 +42,8 @@ impl AnalyzerRule for CommonDecimals {
         let guarded = plan.rewrite_plans_up(|plan| {
             let schema = merge_schema(&plan.inputs());
             let names = NamePreserver::new(&plan);
-            let is_values = matches!(&plan, LogicalPlan::Values(values) if values.values.len() > 1);
+            let is_values_of_several_rows =
+                matches!(&plan, LogicalPlan::Values(values) if values.values.len() > 1);
             // The inputs of a `UNION` have their casts in a projection.
             let is_projection = matches!(plan, LogicalPlan::Projection(_));
             plan.rewrite_expressions(|expr| {
@@ -53,8 +54,11 @@ impl AnalyzerRule for CommonDecimals {
                 })?;
                 let expr =
                     if is_projection { expr.transform_data(|expr| guard(expr, &schema))? } else { expr };
-                let expr =
-                    if is_values { expr.transform_data(|cell| guard_cell(cell, &schema))? } else { expr };
+                let expr = if is_values_of_several_rows {
+                    expr.transform_data(|cell| guard_cell(cell, &schema))?
+                } else {
+                    expr
+                };
                 Ok(expr.update_data(|expr| name.restore(expr)))
             })
         });

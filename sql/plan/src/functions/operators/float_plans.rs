@@ -126,7 +126,7 @@ fn unify_columns(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 fn allow_null_decimals(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Values(mut values) = plan else { return Ok(Transformed::no(plan)) };
     let fields = values.schema.fields().iter().enumerate().map(|(position, field)| {
-        let may_overflow = || values.values.iter().any(|row| constant(&row[position]).is_none());
+        let may_overflow = || values.values.iter().any(|row| fitting_literal(&row[position]).is_none());
         let is_nullable = field.is_nullable() || field.data_type().is_decimal() && may_overflow();
         Field::clone(field).with_nullable(is_nullable)
     });
@@ -139,12 +139,12 @@ fn allow_null_decimals(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 /// Returns the value of a literal that fits all the casts around it.
-fn constant(cell: &Expr) -> Option<ScalarValue> {
+fn fitting_literal(cell: &Expr) -> Option<ScalarValue> {
     match cell {
         Expr::Literal(value, _) => Some(value.clone()),
-        Expr::Alias(alias) => constant(&alias.expr),
-        Expr::Negative(operand) => constant(operand),
-        Expr::Cast(cast) => constant(&cast.expr)?.cast_to(cast.field.data_type()).ok(),
+        Expr::Alias(alias) => fitting_literal(&alias.expr),
+        Expr::Negative(operand) => fitting_literal(operand),
+        Expr::Cast(cast) => fitting_literal(&cast.expr)?.cast_to(cast.field.data_type()).ok(),
         _ => None,
     }
 }
