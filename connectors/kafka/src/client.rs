@@ -181,6 +181,16 @@ pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error 
     }
 }
 
+/// Returns the error for a partition without a leader. A client that can connect to no broker forgets all
+/// leaders, so the real cause, such as an expired login, is in the last `refresh_error`.
+pub fn no_leader(code: ErrorCode, partition: &str, refresh_error: Option<&KrafkaError>) -> KrafkaError {
+    let message = match refresh_error {
+        Some(cause) => format!("the leader of {partition} cannot be looked up: {cause}"),
+        None => format!("{partition} has no leader"),
+    };
+    KrafkaError::broker(code, message)
+}
+
 /// Explains an error that comes from an old broker or an old message format.
 fn too_old(error: &KrafkaError) -> Option<String> {
     match error {

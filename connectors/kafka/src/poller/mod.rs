@@ -37,7 +37,7 @@ use self::{
     requests::FetchSettings,
 };
 use crate::{
-    client::Client,
+    client::{Client, no_leader},
     error::KafkaError,
     log::{self, FetchedLog},
     offsets::{self, Range},
@@ -81,6 +81,8 @@ pub struct Poller {
     fetching: BTreeSet<i32>,
     /// The broker that has just returned all its records.
     caught_up: Option<i32>,
+    /// Why the last request for metadata failed.
+    refresh_error: Option<KrafkaError>,
     pub interval: Option<FetchInterval>,
     pub idle_offsets: IdleOffsets,
     /// What the next message will hold.
@@ -106,6 +108,7 @@ enum PollerEvent {
     },
     MetadataRefresh {
         numbers: Vec<usize>,
+        error: Option<KrafkaError>,
     },
     DiscoveryInterval(Subtask),
 }
@@ -122,6 +125,7 @@ impl Poller {
             running: JoinSet::new(),
             fetching: BTreeSet::new(),
             caught_up: None,
+            refresh_error: None,
             interval: None,
             idle_offsets: IdleOffsets::default(),
             logs: Vec::new(),
@@ -192,7 +196,10 @@ impl Poller {
                 PollerEvent::Recreation { number, topic_id } => {
                     self.handle_recreation(number, topic_id).await?
                 }
-                PollerEvent::MetadataRefresh { numbers } => self.release(&numbers),
+                PollerEvent::MetadataRefresh { numbers, error } => {
+                    self.refresh_error = error;
+                    self.release(&numbers);
+                }
                 PollerEvent::DiscoveryInterval(subtask) => {
                     let found = self.discover(subtask).await?;
                     if !found.is_empty() {
@@ -248,8 +255,11 @@ impl Poller {
         let TopicPartition { topic, partition, .. } = &*self.partitions[*first].id;
         let code =
             kafka_metadata(&self.client.kafka).topic_error(topic).unwrap_or(ErrorCode::LeaderNotAvailable);
-        let error =
-            KrafkaError::broker(code, format!("partition {partition} of topic `{topic}` has no leader"));
+        let error = no_leader(
+            code,
+            &format!("partition {partition} of topic `{topic}`"),
+            self.refresh_error.as_ref(),
+        );
         self.retry_or_fail(leaderless, error).await
     }
 

@@ -183,9 +183,8 @@ impl Poller {
                 sleep(RETRY_DELAY).await;
             }
             let topics = Vec::from_iter(topics.iter().map(String::as_str));
-            // If this fails, so does the next request, which reports it.
-            let _ = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
-            PollerEvent::MetadataRefresh { numbers }
+            let refreshed = timeout(limit, kafka_metadata(&kafka).force_refresh(Some(&topics))).await;
+            PollerEvent::MetadataRefresh { numbers, error: refreshed.ok().and_then(Result::err) }
         });
     }
 }

@@ -92,6 +92,8 @@ async fn a_broker_outage_fails_a_reader_only_after_its_timeout() {
     kafka.kill().unwrap();
     let error = next(impatient.as_mut()).await.unwrap_err();
     assert_eq!(error.kind(), FailureKind::Io, "{}", error.chain());
+    // The cause, and not the leader that the client has forgotten because of it.
+    assert!(error.chain().contains("Connection refused"), "{}", error.chain());
     let waiting = tokio::spawn(async move { take(reader.as_mut(), 1).await.unwrap() });
     kafka.restart().unwrap();
     topics.write("down", &[(0, None, Some("{\"n\":2}"))]).await.unwrap();

@@ -19,7 +19,7 @@ use thalweg_connector_core::lease::Lease;
 use tokio::time::{Instant, timeout_at};
 
 use super::{batch::compress, identity::Identity, settings::Settings};
-use crate::{sink::coordinator::coordinator, versions::call};
+use crate::{client::no_leader, sink::coordinator::coordinator, versions::call};
 
 /// The versions of `Produce` that have the first layout. Later ones add nothing that is used here.
 const PRODUCE: RangeInclusive<i16> = 3..=8;
@@ -87,14 +87,18 @@ impl Request {
             Ok(None) => Ok(BatchResponse { code: ErrorCode::None, offset: -1, log_start_offset: -1 }),
             Err(error) => Err(error.clone()),
         };
-        let outcomes: Vec<_> =
+        let mut outcomes: Vec<_> =
             partitions.into_iter().map(|partition| (partition, outcome(partition))).collect();
         let may_have_moved = |outcome: &Outcome| match outcome {
             Ok(answer) => answer.code.is_retriable(),
             Err(error) => error.is_retriable(),
         };
-        if outcomes.iter().any(|(_, outcome)| may_have_moved(outcome)) {
-            self.find_leaders(deadline).await;
+        if outcomes.iter().any(|(_, outcome)| may_have_moved(outcome))
+            && let Some(cause) = self.find_leaders(deadline).await
+            && self.leader.is_none()
+        {
+            let error = no_leader(ErrorCode::LeaderNotAvailable, "the partition", Some(&cause));
+            outcomes.iter_mut().for_each(|(_, outcome)| *outcome = Err(error.clone()));
         }
         outcomes
     }
@@ -102,7 +106,7 @@ impl Request {
     /// Returns `None` if `acks` is 0, which the broker does not answer.
     async fn exchange(&mut self) -> Result<Option<ProduceResponse>, KrafkaError> {
         let Some(leader) = self.leader else {
-            return Err(KrafkaError::broker(ErrorCode::LeaderNotAvailable, "the partition has no leader"));
+            return Err(no_leader(ErrorCode::LeaderNotAvailable, "the partition", None));
         };
         self.join_transaction().await?;
         let parcels = self.take_compressed().await?;
@@ -198,14 +202,10 @@ impl Request {
         out.end_struct();
     }
 
-    /// Refreshes the topic's metadata. If that fails, so will the next attempt, which reports it.
-    async fn find_leaders(&self, deadline: Instant) {
+    /// Refreshes the topic's metadata, and returns the error if that fails.
+    async fn find_leaders(&self, deadline: Instant) -> Option<KrafkaError> {
         let Destination { kafka, topic, .. } = &*self.destination;
-        if let Ok(Err(error)) =
-            timeout_at(deadline, kafka_metadata(kafka).force_refresh(Some(&[topic]))).await
-        {
-            tracing::debug!(topic, %error, "could not refresh the metadata");
-        }
+        timeout_at(deadline, kafka_metadata(kafka).force_refresh(Some(&[topic]))).await.ok()?.err()
     }
 }
 
