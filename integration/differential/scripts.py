@@ -16,17 +16,21 @@ MODES = ("BATCH", "STREAMING")
 STREAMING_FOLDERS = ("window", "updating", "join", "nested", "sets")
 # The oracle cannot read checked-in Parquet and ORC files, and its connectors cannot change stored rows. The
 # tests of DataFusion's optimizer have DuckDB's answers, and this Flink has no clauses after `*`, no
-# recursion, no graph functions, no dialects and no `GROUPING SETS` after a list of keys.
+# recursion, no graph functions, no dialects, no `GROUPING SETS` after a list of keys, no training of models,
+# no functions in SQL and no checks in `INSERT`.
 NOT_COMPARABLE = (
     "columnar/*.slt",
     "graphs/*.slt",
     "hiveql/*.slt",
+    "models/*.slt",
     "optimizer/*.slt",
     "query/hive_grouping_sets.slt",
     "query/recursion.slt",
+    "sets/sql_functions.slt",
     "sets/wildcard_clauses.slt",
     "table/mutations.slt",
     "updating/graphs.slt",
+    "write/checks.slt",
 )
 SET_MODE = re.compile(r"SET\s+'execution.runtime-mode'\s*=\s*'(batch|streaming)'", re.IGNORECASE)
 # Examples that are abridged, need a service, or never end.
