@@ -41,8 +41,13 @@ async fn only_reed_solomon_parity_is_written() {
     shared().tool(&["ec", "-addPolicies", "-policyFile", policies.to_str().unwrap()]).unwrap();
     make_striped_folder("/rs", "RS-2-1-64k");
     host.assert_writes_and_reads("hdfs:///rs");
-    let verdict = shared().tool(&["debug", "verifyEC", "-file", &only_file("/rs").await]).unwrap();
-    assert!(String::from_utf8(verdict).unwrap().contains("All EC block group status: OK"));
+    // The NameNode closes a file once it knows the data blocks, so the report of a parity block may come later.
+    let file = only_file("/rs").await;
+    let is_verified = async || {
+        let verdict = shared().tool(&["debug", "verifyEC", "-file", &file])?;
+        Ok(String::from_utf8(verdict)?.contains("All EC block group status: OK"))
+    };
+    until("Hadoop to accept the parity", is_verified).await.unwrap();
 }
 
 #[tokio::test]
