@@ -168,7 +168,9 @@ fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
     match call(expr) {
         Some(("cast_to", [value, _])) => has_nanos(expr) && !has_nanos(value),
         // A checked cast to the common type of several decimals.
-        Some(("cast_to" | COMPARISON_CAST, [_, _, _])) => matches!(type_of(expr), DataType::Decimal128(..)),
+        Some(("cast_to" | COMPARISON_CAST, [_, _, _, ..])) => {
+            matches!(type_of(expr), DataType::Decimal128(..))
+        }
         Some(("timestampadd", [_, count, _])) => reads_columns(count),
         Some((name, _)) => CheckedOperation::named(name).is_some(),
         None => false,

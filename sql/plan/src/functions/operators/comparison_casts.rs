@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// `comparison_cast(value, NULL of the common type [, NULL of a wider type])`. The common type is that of a bare
-/// NULL if the value has it already, and STRING if the value may be compared with another string.
+/// NULL if the value has it already. The wider type stands twice if the value may be compared with another string.
 pub const COMPARISON_CAST: &str = "comparison_cast";
 
 /// The type in which a string is compared with an exact number. Holds every integer.
@@ -59,7 +59,7 @@ const COMMON_EXPRESSION: &str = "__common_expr";
 
 pub(super) fn function() -> Builtin {
     Builtin::internal(COMPARISON_CAST, convert)
-        .takes_at_least(2, &[Kind::Any, Kind::Any, Kind::Any])
+        .takes_at_least(2, &[Kind::Any; 4])
         .returns_by(|types| types.last().cloned().map_or_else(|| plan_err!("a type is needed"), Ok))
 }
 
@@ -89,26 +89,33 @@ fn convert(call: &Call) -> Result<ArrayRef> {
         );
     }
     if *target == STRING_NUMBER && values.data_type().is_string() {
-        return keep_order(&values, converted, &call.arguments[1].data_type());
+        let is_beside_string = call.arguments.len() == 4;
+        return keep_order(&values, converted, &call.arguments[1].data_type(), is_beside_string);
     }
     Ok(converted)
 }
 
 /// Corrects the strings that have too many digits for [`STRING_NUMBER`], so that none equals a number of the type
 /// `common` only by its rounding.
-fn keep_order(strings: &ArrayRef, rounded: ArrayRef, common: &DataType) -> Result<ArrayRef> {
+fn keep_order(
+    strings: &ArrayRef,
+    rounded: ArrayRef,
+    common: &DataType,
+    is_beside_string: bool,
+) -> Result<ArrayRef> {
     let texts = Text::of(strings)?;
     let long_text = |row: usize| texts.get(row).filter(|text| fraction_digits(text) > 18);
     if (0..strings.len()).all(|row| long_text(row).is_none()) {
         return Ok(rounded);
     }
-    if has_no_spare_digit(common) || common.is_string() {
+    let has_no_spare_digit = matches!(common, DataType::Decimal128(_, 18..));
+    if has_no_spare_digit || is_beside_string {
         guarantees::warn(
             "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
              DECIMAL that holds its digits",
         );
     }
-    if has_no_spare_digit(common) {
+    if has_no_spare_digit {
         return Ok(rounded);
     }
     let numbers = rounded.as_primitive::<Decimal128Type>().iter().enumerate();
@@ -117,17 +124,13 @@ fn keep_order(strings: &ArrayRef, rounded: ArrayRef, common: &DataType) -> Resul
     Ok(Arc::new(Decimal128Array::from_iter(corrected).with_data_type(STRING_NUMBER)))
 }
 
-fn has_no_spare_digit(common: &DataType) -> bool {
-    matches!(common, DataType::Decimal128(_, 18..))
-}
-
 /// Makes a widened string warn of its rounding, because no order is kept between two long strings.
-fn mark_beside_string(operand: &mut Expr, schema: &DFSchema) {
+fn mark_beside_string(operand: &mut Expr) {
     if let Expr::ScalarFunction(call) = operand
         && call.name() == COMPARISON_CAST
-        && !has_no_spare_digit(&type_of(&call.args[1], schema))
+        && let [_, _, wide] = call.args.as_slice()
     {
-        call.args[1] = lit(ScalarValue::Utf8(None));
+        call.args.push(wide.clone());
     }
 }
 
@@ -277,7 +280,7 @@ pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
                         let changed = widen(&mut alias.expr, &schema)?;
                         if changed {
                             // Its comparisons are in other nodes.
-                            mark_beside_string(&mut alias.expr, &schema);
+                            mark_beside_string(&mut alias.expr);
                         }
                         is_retyped |= changed;
                         changed
@@ -303,7 +306,7 @@ fn widen_all(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<bool> {
     }
     let types: Vec<_> = operands.iter().map(|operand| type_of(operand, schema)).collect();
     if types.iter().filter(|found| **found == STRING_NUMBER).count() > 1 {
-        operands.iter_mut().for_each(|operand| mark_beside_string(operand, schema));
+        operands.iter_mut().for_each(|operand| mark_beside_string(operand));
     }
     let Some(wide) = [ANY_DECIMAL, STRING_NUMBER].into_iter().find(|wide| types.contains(wide)) else {
         return Ok(changed);
