@@ -57,6 +57,15 @@ pub async fn is_held_by(table: &Location, job: JobId) -> Result<bool> {
     Ok(holder(table).await?.is_some_and(|holder| holder.job == Some(job)))
 }
 
+/// Returns whether the lock is gone or another job's. A listing can miss an entry that a renewal renames, so an
+/// empty lock does not count.
+pub async fn is_lost_by(table: &Location, job: JobId) -> Result<bool> {
+    match holder(table).await? {
+        Some(holder) => Ok(holder.job != Some(job)),
+        None => Ok(!exists(table.file_system.as_ref(), &inside(&table.path, LOCK_NAME)).await?),
+    }
+}
+
 /// Calls `list` at a time when no commit changes the table, so that a scan sees all of a commit or none.
 pub async fn between_commits<T, F>(table: &Location, list: impl Fn() -> F) -> Result<T>
 where
@@ -120,10 +129,14 @@ async fn holder(table: &Location) -> Result<Option<Holder>> {
 
 async fn try_to_take(table: &Location, job: JobId) -> Result<()> {
     let (lock, candidate) = (inside(&table.path, LOCK_NAME), JobFolders::of(table, job).lock_candidate);
-    table.file_system.create_dirs(&format!("{candidate}/{job}.0")).await?;
-    match table.file_system.rename(&candidate, &lock).await {
+    // Another leader of the job may rename the candidate at any step, also while it is created.
+    let taken = async {
+        table.file_system.create_dirs(&format!("{candidate}/{job}.0")).await?;
+        table.file_system.rename(&candidate, &lock).await
+    };
+    match taken.await {
         Err(Error::AlreadyExists { .. } | Error::NotFound { .. }) => remove_if_empty(table).await,
-        renamed => renamed,
+        taken => taken,
     }
 }
 

@@ -134,12 +134,21 @@ impl TableCommit {
                 Acquired::Abandoned(other) => undo_abandoned(&commit.table, other).await?,
             }
         };
-        commit.renewal = Some(renewal);
-        let (file_system, of_sink) =
-            (commit.file_system(), inside(&commit.folders.staging, file_name(of_sink)));
+        let file_system = commit.file_system();
+        let of_sink = inside(&commit.folders.staging, file_name(of_sink));
         if !exists(file_system, &Manifest::path(&of_sink)).await? && commit.is_open().await? {
-            planning::complete(&commit.table, plan.await?).await?.write(file_system, &of_sink).await?;
+            let written = planning::write_manifest(&commit.table, &of_sink, plan).await;
+            // If another leader has got further meanwhile, this manifest may replace the job's own files.
+            if exists(file_system, &commit.folders.committed).await?
+                || commit_lock::is_lost_by(&commit.table, job).await?
+            {
+                commit.check_not_undone().await?;
+                file_system.delete(&commit.folders.staging).await?;
+                return Ok(commit);
+            }
+            written?;
         }
+        commit.renewal = Some(renewal);
         Ok(commit)
     }
 

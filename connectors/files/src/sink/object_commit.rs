@@ -74,7 +74,14 @@ impl ObjectCommit {
             && !commit.is_confirmed().await?
             && is_staged(table, job).await?
         {
-            planning::complete(table, plan.await?).await?.write(file_system, of_sink).await?;
+            let written = planning::write_manifest(table, of_sink, plan).await;
+            // If another leader has finished meanwhile, this manifest may replace the job's own files.
+            if !object_lock::is_held_by(table, job).await? {
+                let is_confirmed = commit.is_confirmed().await?;
+                delete_hidden(table, job).await?;
+                return Ok((commit, is_confirmed));
+            }
+            written?;
         }
         commit.renewal = Some(renewal);
         Ok((commit, true))

@@ -28,7 +28,7 @@ use crate::{
 /// A name relative to the table, and whether it is a directory.
 type Entry = (String, bool);
 
-/// Returns the manifest of an INSERT, for [`complete`].
+/// Returns the manifest of an INSERT, for [`write_manifest`].
 pub async fn of_insert(table: &Location, sink: &SinkDescriptor, staged: &[StagedFiles]) -> Result<Manifest> {
     let FilesystemOptions { default_partition_name, success_file, .. } = FilesystemOptions::of(&sink.table)?;
     let mut files_by_partition = BTreeMap::<String, Vec<_>>::new();
@@ -55,9 +55,18 @@ pub async fn of_insert(table: &Location, sink: &SinkDescriptor, staged: &[Staged
     Ok(Manifest { files_by_partition, overwrite, success_file, ..Manifest::default() })
 }
 
-/// Adds the directories that the commit creates and the entries that it overwrites, and checks the result. The
-/// caller must hold the table's lock.
-pub async fn complete(table: &Location, mut manifest: Manifest) -> Result<Manifest> {
+/// Completes the manifest that `plan` returns, and writes it into a sink's staging directory. The caller must
+/// hold the table's lock.
+pub async fn write_manifest(
+    table: &Location,
+    of_sink: &str,
+    plan: impl Future<Output = Result<Manifest>>,
+) -> Result<()> {
+    complete(table, plan.await?).await?.write(table.file_system.as_ref(), of_sink).await
+}
+
+/// Adds the directories that the commit creates and the entries that it overwrites, and checks the result.
+async fn complete(table: &Location, mut manifest: Manifest) -> Result<Manifest> {
     manifest.files_by_partition.keys().try_for_each(|name| partition::check_length(name))?;
     let needed: BTreeSet<_> =
         manifest.files_by_partition.keys().flat_map(|name| with_parents(name)).collect();

@@ -11,6 +11,13 @@ use thalweg_plan::{
 };
 
 use super::harness::{CONNECTORS, Fixture, Storage, attempt, job, on_each_storage};
+use crate::{
+    job_folders::staging,
+    sink::{
+        commit::begin,
+        manifest::{Manifest, Overwrite},
+    },
+};
 
 fn partitioned(storage: Storage) -> Fixture {
     let table = storage.fixture(&["n INT", "a INT", "b INT"], &["a", "b"], &[("format", "csv")]);
@@ -68,8 +75,27 @@ async fn two_leaders_may_commit_at_once(storage: Storage) {
     assert_eq!(table.files(), [""; 0]);
 }
 
+async fn a_leader_that_plans_after_another_has_finished_changes_nothing(storage: Storage) {
+    let table = partitioned(storage);
+    let sink = Mutation::Truncate.sink(table.table.clone());
+    let staged = [table.stage(&sink, attempt(job(1), 0, 0), &[]).await.unwrap()];
+    let late_plan = async {
+        commit::commit(&table.connectors, job(1), &sink, &staged).await.unwrap();
+        table.file("a=1/b=1/new.csv", "2\n");
+        Ok(Manifest { overwrite: Overwrite::Table, ..Manifest::default() })
+    };
+    let location = table.location();
+    let of_sink = format!("{}/v0", staging(&location.path, job(1)));
+    let late = begin(&location, job(1), &of_sink, &[], late_plan).await.unwrap();
+    late.apply().await.unwrap();
+    late.confirm().await.unwrap();
+    late.clean_up().await.unwrap();
+    assert_eq!(table.files(), ["a=1/b=1/new.csv"]);
+}
+
 on_each_storage!(
     [on_disk: Disk, in_objects: Objects]
     a_repeated_commit_spares_newer_files,
     two_leaders_may_commit_at_once,
+    a_leader_that_plans_after_another_has_finished_changes_nothing,
 );
