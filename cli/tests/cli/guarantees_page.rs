@@ -28,9 +28,11 @@ fn the_page_lists_what_every_connector_declares() {
 fn row(name: &str, connector: &dyn Connector) -> String {
     let capabilities = connector.capabilities();
     let source = capabilities.source.map(|source| source.source_guarantees(&table(name, "")).to_string());
+    // That connector's sink only drops slots, and refuses an INSERT.
+    let user_sink = capabilities.sink.filter(|_| name != "postgres-cdc");
     let sink = |table| {
         let descriptor = SinkDescriptor { table, overwrite: false, static_partition: BTreeMap::new() };
-        capabilities.sink.map(|sink| sink.effective_guarantees(&descriptor).to_string())
+        user_sink.map(|sink| sink.effective_guarantees(&descriptor).to_string())
     };
     let default = sink(table(name, ""));
     let prefix = if name.ends_with("kafka") { "sink.transactional-id-prefix=p" } else { "" };
