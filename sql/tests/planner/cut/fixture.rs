@@ -38,7 +38,7 @@ use tpchgen_arrow::{
     RegionArrow, SupplierArrow,
 };
 
-use crate::driver;
+use super::driver;
 
 const SCALE: f64 = 0.01;
 

@@ -2,9 +2,6 @@
 //!
 //! Run with `UPDATE_DOCS=1` to regenerate the table.
 
-// Test helpers may unwrap, because a panic fails the test.
-#![allow(clippy::unwrap_used)]
-
 use std::{fmt::Write, fs, path::Path};
 
 use thalweg_plan::functions::{Family, names};

@@ -6,7 +6,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::Target;
 
-use crate::fixture::Tables;
+use super::fixture::Tables;
 
 const CLUSTER: Target = Target::Cluster { parallelism: 2, max_slots: 2 };
 

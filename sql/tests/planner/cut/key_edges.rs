@@ -6,7 +6,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::Target;
 
-use crate::fixture::Tables;
+use super::fixture::Tables;
 
 const FEW_PARTS: &str = "(SELECT p_partkey FROM part WHERE p_size = 1)";
 

@@ -10,9 +10,6 @@
 //! - `VIEW name AS query` defines a view for the queries that follow.
 //! - An expected `ERROR` matches any error. Messages are not compared.
 
-// Test helpers may unwrap, because a panic fails the test.
-#![allow(clippy::unwrap_used)]
-
 use std::{fmt::Write, fs, ops::ControlFlow, path::Path, sync::Arc};
 
 use datafusion::{

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::fixture::Tables;
+use super::fixture::Tables;
 
 /// The fraction parameter of query 11: 0.0001 divided by the scale factor.
 const Q11_FRACTION: &str = "0.01";

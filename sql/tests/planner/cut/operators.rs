@@ -1,6 +1,6 @@
 //! Covers each operator that repartitions rows. Splitting its plan must not lose or duplicate any row.
 
-use crate::fixture::Tables;
+use super::fixture::Tables;
 
 const QUERIES: &[&str] = &[
     // Sorts and limits. The sort keys are unique, because ties would make the result of `LIMIT` ambiguous.
