@@ -79,6 +79,18 @@ public class Oracle {
         return cluster;
     }
 
+    /** A fatal error ends the TaskManager but not its cluster, which would then answer no further query. */
+    private static synchronized boolean closeIfWithoutTaskManager() throws Exception {
+        if (cluster == null || !cluster.isRunning()) {
+            return false;
+        }
+        if (cluster.requestClusterOverview().get().getNumTaskManagersConnected() > 0) {
+            return false;
+        }
+        cluster.close();
+        return true;
+    }
+
     private static void serve(Socket socket) {
         // Calcite keeps a session's state in thread-locals.
         ExecutorService thread = Executors.newSingleThreadExecutor();
@@ -86,7 +98,12 @@ public class Oracle {
             BufferedReader lines = new BufferedReader(new InputStreamReader(socket.getInputStream()));
             Session session = thread.submit(() -> new Session(lines.readLine())).get();
             for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-                Map<String, ?> answer = session.answer(JSON.readValue(line, String.class), thread);
+                String sql = JSON.readValue(line, String.class);
+                Map<String, ?> answer = session.answer(sql, thread);
+                if (answer.containsKey("error") && closeIfWithoutTaskManager()) {
+                    session.submitter.jobs().clear();
+                    answer = session.answer(sql, thread);
+                }
                 if (!session.submitter.cancelJobs()) {
                     // Flink may report this as the end of the rows.
                     answer = Map.of("error", "the cluster shut down");
