@@ -284,6 +284,10 @@ fn supersteps_go_on_from_a_stored_round_after_a_kill() {
     session.worker.signal(libc::SIGKILL);
 
     let worker = site.start_server("second worker", &["worker", "--slots", "4"]);
+    // Every round waits for the disk, so on a busy machine all of them take longer than one timeout.
+    for goal in [500.0, 1000.0, 1500.0] {
+        wait_until("further rounds", || session.highest(job, "iterationRound"), |round| *round >= goal);
+    }
     session.wait_for(job, "FINISHED");
     assert!(session.highest(job, "iterationFirstRound") > 1.0);
     let printed =
