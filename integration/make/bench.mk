@@ -247,7 +247,8 @@ drill-lakes: bins peers ## Kills workers, leaders and catalogs KILLS=50 times un
 	cd integration/lakes && THALWEG="$(THALWEG)" THALWEG_KILLS=$(or $(KILLS),50) THALWEG_SEED=$(or $(SEED),$$RANDOM) \
 	  $(LAKES_PYTHON) -m unittest -v test_drill
 
-NIGHT = $(RUN) --command "$$(. integration/make/suites.sh && echo "$$site")" night
+# The runner builds the binary with a make of its own, which does not inherit a target's profile.
+NIGHT = PROFILE=$(PROFILE) $(RUN) --command "$$(. integration/make/suites.sh && echo "$$site")" night
 
 .PHONY: drill-night
 drill-night: ## Runs two users' streams, schedules and queries on a Hadoop with Kerberos under 200 faults, for 90 minutes (ARGS=--help).
