@@ -4,18 +4,19 @@ import { until } from './processes.js';
 
 export const MARKUP = '<script>alert(1)</script><img src=x onerror=alert(2)>';
 
-const nexmark = (table) => `('connector' = 'nexmark', 'table' = '${table}', 'first-event.rate' = '2000',
-  'max-emit-speed' = 'false', 'base-time' = '${new Date().toISOString().slice(0, 19).replace('T', ' ')}')`;
+const nexmark = (table, start) => `('connector' = 'nexmark', 'table' = '${table}', 'first-event.rate' = '2000',
+  'max-emit-speed' = 'false', 'base-time' = '${start.toISOString().slice(0, 19).replace('T', ' ')}')`;
 
-export const stream = () => `
+// Both tables need the same start: a second apart, no bid matches its auction.
+export const stream = (start = new Date()) => `
 SET 'execution.checkpointing.interval' = '3 s';
 SET 'parallelism.default' = '2';
 CREATE TEMPORARY TABLE bid (auction BIGINT, price BIGINT, \`dateTime\` TIMESTAMP(3),
   WATERMARK FOR \`dateTime\` AS \`dateTime\` - INTERVAL '1' SECOND)
-WITH ${nexmark('bid')};
+WITH ${nexmark('bid', start)};
 CREATE TEMPORARY TABLE auction (id BIGINT, category BIGINT, \`dateTime\` TIMESTAMP(3),
   WATERMARK FOR \`dateTime\` AS \`dateTime\` - INTERVAL '1' SECOND)
-WITH ${nexmark('auction')};
+WITH ${nexmark('auction', start)};
 CREATE TEMPORARY TABLE revenue (category BIGINT, bids BIGINT, revenue BIGINT) WITH ('connector' = 'blackhole');
 INSERT INTO revenue
 SELECT a.category, COUNT(*), SUM(b.price)
