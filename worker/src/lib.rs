@@ -25,6 +25,7 @@ pub mod leader;
 mod leader_tokens;
 pub mod attempts;
 mod packed_keys;
+mod accumulator_adapter;
 pub mod evaluate;
 pub mod late_rows;
 pub mod state;

@@ -10,6 +10,7 @@ CALLS = {
     "distinct": ("COUNT(DISTINCT body)", None),
     "distincts": ("COUNT(DISTINCT body) + COUNT(DISTINCT many) + SUM(DISTINCT sparse)", None),
     "percentile": ("PERCENTILE(score, 0.9)", "QUANTILE_CONT(score, 0.9)"),
+    "percentile-disc": ("PERCENTILE_DISC(0.9) WITHIN GROUP (ORDER BY score)", None),
     "listagg": ("CHAR_LENGTH(LISTAGG(body))", None),
     "listagg-distinct": ("CHAR_LENGTH(LISTAGG(DISTINCT name))", None),
     "array-sorted": ("ARRAY_AGG(id ORDER BY body DESC)[1]", None),

@@ -13,12 +13,11 @@ use datafusion::{
     functions_aggregate::bool_and_or::{bool_and_udaf, bool_or_udaf},
     logical_expr::GroupsAccumulator,
     physical_expr::{
-        GroupsAccumulatorAdapter,
         aggregate::{AggregateExprBuilder, AggregateFunctionExpr},
         expressions::{Literal, lit},
     },
 };
-use thalweg_plan::functions::aggregate::PERCENTILES;
+use thalweg_plan::functions::aggregate::{PERCENTILES, PercentileRank};
 
 use super::{
     array_agg::ArrayAgg,
@@ -27,6 +26,7 @@ use super::{
     sorted_array_agg::SortedArrayAgg,
     string_agg::StringAgg,
 };
+use crate::accumulator_adapter;
 
 type Accumulator = Box<dyn GroupsAccumulator>;
 
@@ -38,8 +38,7 @@ pub fn create(call: &Arc<AggregateFunctionExpr>) -> Result<Accumulator> {
     if call.groups_accumulator_supported() {
         return call.create_groups_accumulator();
     }
-    let call = Arc::clone(call);
-    Ok(Box::new(GroupsAccumulatorAdapter::new(move || call.create_accumulator())))
+    accumulator_adapter::create(call)
 }
 
 /// Returns whether the state of the call holds the values of its rows.
@@ -71,6 +70,10 @@ fn ours(call: &AggregateFunctionExpr) -> Result<Option<Accumulator>> {
         }
         ("distinct_values", _) => distinct(call, call.ignore_nulls(), DistinctResult::List)?,
         ("array_agg", _) => lists(call, call.ignore_nulls())?,
+        ("percentile_disc", _) => {
+            let rank = PercentileRank::of(&call.expressions())?;
+            lists(call, true)?.map(|lists| rank.in_lists(lists))
+        }
         ("string_agg", _) => match separator(call) {
             Some(separator) if is_plain => Some(boxed(StringAgg::new(separator))),
             Some(separator) => lists(call, true)?.map(|lists| boxed(StringAgg::of_lists(lists, separator))),

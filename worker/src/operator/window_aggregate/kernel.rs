@@ -13,7 +13,7 @@ use arrow::{
 use datafusion::{
     error::{DataFusionError, Result},
     logical_expr::GroupsAccumulator,
-    physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr, aggregate::AggregateFunctionExpr},
+    physical_expr::{PhysicalExpr, aggregate::AggregateFunctionExpr},
     physical_plan::{
         ExecutionPlan,
         aggregates::{AggregateExec, AggregateMode, aggregate_expressions},
@@ -22,6 +22,7 @@ use datafusion::{
 use thalweg_plan::{panes::Panes, short_circuit::short_circuit};
 
 use super::distinct::DistinctAccumulator;
+use crate::accumulator_adapter;
 
 /// The grouping keys, aggregate functions and `FILTER` clauses of an aggregation. It holds no state.
 pub struct Kernel {
@@ -197,8 +198,7 @@ fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAc
     if function.groups_accumulator_supported() {
         return function.create_groups_accumulator();
     }
-    let function = Arc::clone(function);
-    Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
+    accumulator_adapter::create(function)
 }
 
 /// Splits a batch by pane, in ascending order of pane start. Skips rows whose time is NULL.

@@ -3,22 +3,23 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray as _},
+    array::{Array as _, ArrayRef, AsArray as _, BooleanArray, ListArray, UInt32Array},
+    compute::take,
     datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::{
     common::{Result, ScalarValue, plan_err},
-    functions_aggregate::array_agg::ArrayAggAccumulator,
+    functions_aggregate::array_agg::{ArrayAggAccumulator, array_agg_udaf},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
+        Accumulator, AggregateUDF, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
         function::{AccumulatorArgs, StateFieldsArgs},
         utils::format_state_name,
     },
-    physical_expr::expressions::Literal,
+    physical_expr::{PhysicalExprRef, expressions::Literal},
 };
 
 use super::array_of;
-use crate::functions::collection::Comparable;
+use crate::functions::collection::keys::Keys;
 
 /// Returns the aggregate. Its arguments are the value, the fraction, and whether the order descends.
 pub fn function() -> Arc<AggregateUDF> {
@@ -47,21 +48,68 @@ impl AggregateUDFImpl for DiscretePercentile {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        let constant = |at: usize| args.exprs[at].downcast_ref::<Literal>().map(|it| it.value().clone());
+        let rank = PercentileRank::of(args.exprs)?;
+        let values = ArrayAggAccumulator::try_new(args.return_type(), true)?;
+        Ok(Box::new(Values { values, rank }))
+    }
+
+    fn groups_accumulator_supported(&self, _: AccumulatorArgs) -> bool {
+        true
+    }
+
+    fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
+        let rank = PercentileRank::of(args.exprs)?;
+        let expr_fields = &[Arc::new(Field::new_list_field(args.return_type().clone(), true))];
+        let of_lists = AccumulatorArgs { ignore_nulls: true, expr_fields, ..args };
+        Ok(rank.in_lists(array_agg_udaf().create_groups_accumulator(of_lists)?))
+    }
+}
+
+/// Which of a group's sorted values a call returns.
+#[derive(Debug)]
+pub struct PercentileRank {
+    fraction: Option<f64>,
+    descends: bool,
+}
+
+impl PercentileRank {
+    /// Reads the arguments of a call.
+    pub fn of(arguments: &[PhysicalExprRef]) -> Result<Self> {
+        let constant = |at: usize| arguments[at].downcast_ref::<Literal>().map(|it| it.value().clone());
         let Some(ScalarValue::Float64(fraction @ (None | Some(0.0..=1.0)))) = constant(1) else {
             return plan_err!("the fraction of PERCENTILE_DISC must be a constant from 0 to 1");
         };
-        let descends = constant(2) == Some(ScalarValue::from(true));
-        let values = ArrayAggAccumulator::try_new(args.return_type(), true)?;
-        Ok(Box::new(Values { values, fraction, descends }))
+        Ok(Self { fraction, descends: constant(2) == Some(ScalarValue::from(true)) })
+    }
+
+    /// Returns an accumulator that selects from the results of `lists`, which must skip NULLs.
+    pub fn in_lists(self, lists: Box<dyn GroupsAccumulator>) -> Box<dyn GroupsAccumulator> {
+        Box::new(Groups { lists, rank: self })
+    }
+
+    /// Returns the value at this rank of each list, or NULL for a list without values.
+    fn select(&self, lists: &ListArray) -> Result<ArrayRef> {
+        let keys = Keys::of(lists.values())?;
+        let mut positions: Vec<u32> = Vec::new();
+        let selected = lists.offsets().windows(2).enumerate().map(|(row, ends)| {
+            let fraction = self.fraction.filter(|_| lists.is_valid(row) && ends[0] < ends[1])?;
+            positions.clear();
+            positions.extend(ends[0] as u32..ends[1] as u32);
+            let count = positions.len();
+            // Multiplying would miss ranks: `0.28 * 25.0` is more than 7.
+            let share = |position: &u32| f64::from(position - ends[0] as u32 + 1) / count as f64;
+            let rank = positions.partition_point(|position| share(position) < fraction);
+            let rank = if self.descends { count - 1 - rank } else { rank };
+            Some(*positions.select_nth_unstable_by_key(rank, |position| keys.get(*position as usize)).1)
+        });
+        Ok(take(lists.values(), &UInt32Array::from_iter(selected), None)?)
     }
 }
 
 #[derive(Debug)]
 struct Values {
     values: ArrayAggAccumulator,
-    fraction: Option<f64>,
-    descends: bool,
+    rank: PercentileRank,
 }
 
 impl Accumulator for Values {
@@ -78,18 +126,8 @@ impl Accumulator for Values {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let values = self.values.evaluate()?.to_array()?.as_list::<i32>().value(0);
-        let count = values.len();
-        let Some(fraction) = self.fraction.filter(|_| count > 0) else {
-            return ScalarValue::try_from(values.data_type());
-        };
-        let mut positions = Vec::from_iter(0..count);
-        // Multiplying would miss ranks: `0.28 * 25.0` is more than 7.
-        let rank = positions.partition_point(|rank| ((rank + 1) as f64 / count as f64) < fraction);
-        let rank = if self.descends { count - 1 - rank } else { rank };
-        let keys = Comparable::of(values.data_type())?.rows(&values)?;
-        positions.select_nth_unstable_by_key(rank, |position| keys.row(*position));
-        ScalarValue::try_from_array(&values, positions[rank])
+        let list = self.values.evaluate()?.to_array()?;
+        ScalarValue::try_from_array(&self.rank.select(list.as_list())?, 0)
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
@@ -102,5 +140,46 @@ impl Accumulator for Values {
 
     fn size(&self) -> usize {
         self.values.size()
+    }
+}
+
+struct Groups {
+    lists: Box<dyn GroupsAccumulator>,
+    rank: PercentileRank,
+}
+
+impl GroupsAccumulator for Groups {
+    fn update_batch(
+        &mut self,
+        arguments: &[ArrayRef],
+        groups: &[usize],
+        condition: Option<&BooleanArray>,
+        count: usize,
+    ) -> Result<()> {
+        self.lists.update_batch(&arguments[..1], groups, condition, count)
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], count: usize) -> Result<()> {
+        self.lists.merge_batch(states, groups, count)
+    }
+
+    fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
+        self.rank.select(self.lists.evaluate(emit_to)?.as_list())
+    }
+
+    fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        self.lists.state(emit_to)
+    }
+
+    fn convert_to_state(
+        &self,
+        arguments: &[ArrayRef],
+        condition: Option<&BooleanArray>,
+    ) -> Result<Vec<ArrayRef>> {
+        self.lists.convert_to_state(&arguments[..1], condition)
+    }
+
+    fn size(&self) -> usize {
+        self.lists.size()
     }
 }

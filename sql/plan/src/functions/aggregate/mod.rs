@@ -44,6 +44,7 @@ use datafusion::{
 };
 
 pub use declared::Declared;
+pub use discrete_percentile::PercentileRank;
 pub use distinct::distinct_values;
 pub use finish::functions as finishing_functions;
 pub use float_frame::{FloatFrame, Moments, PartialAggregate};
