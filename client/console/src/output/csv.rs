@@ -21,11 +21,12 @@ impl Csv {
         let mut text = String::new();
         self.append_header(&mut text);
         let columns = Column::of_batch(batch, self.style.time_zone).map_err(io::Error::other)?;
+        let nulls: Vec<_> = batch.columns().iter().map(|array| array.logical_nulls()).collect();
         let mut value = String::new();
         for row in 0..batch.num_rows() {
-            for (position, (column, array)) in columns.iter().zip(batch.columns()).enumerate() {
+            for (position, (column, nulls)) in columns.iter().zip(&nulls).enumerate() {
                 text.push_str(if position > 0 { "," } else { "" });
-                if array.is_valid(row) {
+                if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
                     value.clear();
                     column.append(row, "", &mut value);
                     append_field(&value, &mut text);
@@ -68,7 +69,7 @@ fn append_field(value: &str, text: &mut String) {
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{ArrayRef, Int32Array, StringArray};
+    use arrow::array::{ArrayRef, Int32Array, NullArray, StringArray};
 
     use super::*;
 
@@ -85,5 +86,14 @@ mod tests {
         csv.finish(&mut out).unwrap();
         let expected = "name,\"a \"\"b\"\"\"\n\"a,b\",1\n\"say \"\"x\"\"\",\n\"\",3\n,4\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_null_without_a_type_is_an_empty_field() {
+        let nulls: ArrayRef = Arc::new(NullArray::new(1));
+        let batch = RecordBatch::try_from_iter([("a", Arc::clone(&nulls)), ("b", nulls)]).unwrap();
+        let mut out = Vec::new();
+        Csv::new(batch.schema(), Style::default()).write(&batch, &mut out).unwrap();
+        assert_eq!(String::from_utf8(out).unwrap(), "a,b\n,\n");
     }
 }
