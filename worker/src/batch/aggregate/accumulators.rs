@@ -45,6 +45,7 @@ pub fn create(call: &Arc<AggregateFunctionExpr>) -> Result<Accumulator> {
 pub fn collects(call: &AggregateFunctionExpr) -> bool {
     call.is_distinct()
         || ["array_agg", "distinct_values", "string_agg", PERCENTILES].contains(&call.fun().name())
+        || PercentileRank::is_for(call.fun())
 }
 
 /// Returns the result for a group without rows, which an accumulator of many groups cannot have.
@@ -70,7 +71,7 @@ fn ours(call: &AggregateFunctionExpr) -> Result<Option<Accumulator>> {
         }
         ("distinct_values", _) => distinct(call, call.ignore_nulls(), DistinctResult::List)?,
         ("array_agg", _) => lists(call, call.ignore_nulls())?,
-        ("percentile_disc", _) => {
+        _ if PercentileRank::is_for(call.fun()) => {
             let rank = PercentileRank::of(&call.expressions())?;
             lists(call, true)?.map(|lists| rank.in_lists(lists))
         }

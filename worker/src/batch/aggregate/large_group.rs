@@ -1,7 +1,7 @@
 //! Computes one group whose collected values do not fit in memory, from its states on disk.
 //!
-//! The calls take turns. `PERCENTILE` reads the numbers several times. `DISTINCT` and `ORDER BY` sort the
-//! values, with a sort that spills. So only a call's result must fit in memory.
+//! The calls take turns. `PERCENTILE` reads the numbers several times. `DISTINCT`, `ORDER BY` and
+//! `PERCENTILE_DISC` sort the values, with a sort that spills. So only a call's result must fit in memory.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use datafusion::{
     },
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use thalweg_plan::functions::aggregate::{PERCENTILES, PercentileSearch};
+use thalweg_plan::functions::aggregate::{PERCENTILES, PercentileRank, PercentileSearch};
 
 use super::{
     accumulators,
@@ -50,6 +50,7 @@ pub async fn result(
         let result = match SortedValues::of(&call.function)? {
             Some(values) => values.result(call, states, run).await?,
             None if call.function.fun().name() == PERCENTILES => percentiles(call, states, run).await?,
+            None if PercentileRank::is_for(call.function.fun()) => value_at_rank(call, states, run).await?,
             None => merged(call, states, run).await?,
         };
         reservation.grow(column_bytes(&result));
@@ -77,6 +78,39 @@ async fn percentiles(call: &Call, states: &Spilled, run: &Run) -> Result<ArrayRe
             return Ok(result);
         }
     }
+}
+
+async fn value_at_rank(call: &Call, states: &Spilled, run: &Run) -> Result<ArrayRef> {
+    let values = || {
+        let columns = call.arguments.clone();
+        states.read().map(move |states| lists::items(&keys::columns(&columns, &states?)?[0]))
+    };
+    let count = values().try_fold(0, async |count, values| Ok(count + values.len())).await?;
+    let Some(mut index) = PercentileRank::of(&call.function.expressions())?.index(count) else {
+        return accumulators::result_of_no_rows(&call.function);
+    };
+    let schema = Arc::new(Schema::new(vec![
+        Field::new("value", call.function.field().data_type().clone(), true),
+        Field::new("key", DataType::Binary, false),
+    ]));
+    let row_schema = Arc::clone(&schema);
+    let batch_rows = run.batch_rows();
+    let rows = values().map(move |values| -> Result<_> {
+        let values = values?;
+        let sort_keys = PercentileRank::sort_keys(&values)?;
+        let rows = RecordBatch::try_new(Arc::clone(&row_schema), vec![values, sort_keys])?;
+        Ok(stream::iter(slices(rows, batch_rows).map(Ok)))
+    });
+    let by_key = LexOrdering::from([PhysicalSortExpr::new_default(Arc::new(Column::new("key", 1)))]);
+    let mut rows = sorted(rows.try_flatten().boxed(), schema, by_key, run.clone());
+    while let Some(batch) = rows.try_next().await? {
+        if index < batch.num_rows() {
+            let value = take(batch.column(0), &UInt32Array::from(vec![index as u32]), None)?;
+            return Ok(compacted_column(&value)?);
+        }
+        index -= batch.num_rows();
+    }
+    Err(internal_datafusion_err!("a sort returned fewer than its {count} rows"))
 }
 
 async fn merged(call: &Call, states: &Spilled, run: &Run) -> Result<ArrayRef> {

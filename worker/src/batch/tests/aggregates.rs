@@ -1,4 +1,10 @@
-use datafusion::error::DataFusionError;
+use arrow::datatypes::DataType;
+use datafusion::{
+    error::DataFusionError,
+    functions_aggregate::min_max::MaxAccumulator,
+    logical_expr::{AggregateUDF, Volatility, create_udaf},
+};
+use thalweg_plan::functions::aggregate;
 
 use super::*;
 
@@ -114,6 +120,48 @@ async fn a_group_whose_values_do_not_fit_is_computed_from_disk() {
             );
         }
     }
+}
+
+async fn plan_with(function: &AggregateUDF, sql: &str, partitions: usize, rows: &RecordBatch) -> Plan {
+    let session = SessionContext::new_with_config(config().with_target_partitions(partitions));
+    session.register_udaf(function.clone());
+    let table = MemTable::try_new(rows.schema(), partitioned(rows, partitions)).unwrap();
+    session.register_table("t", Arc::new(table)).unwrap();
+    session.sql(sql).await.unwrap().create_physical_plan().await.unwrap()
+}
+
+#[tokio::test]
+async fn percentile_disc_of_a_group_that_does_not_fit_is_computed_from_disk() {
+    let declared = aggregate::functions().into_iter().find(|it| it.names().eq(["percentile_disc"]));
+    let function = declared.unwrap().into_udaf();
+    let rows = table(12_000, 1_000_000, 11);
+    let calls = "percentile_disc(viewed, 0.28, false), percentile_disc(string, 0.9, true), \
+                 percentile_disc(nested, 1.0, false), percentile_disc(float, 0.0, false), \
+                 percentile_disc(id, 0.5, false) FILTER (WHERE id < 0), percentile_disc(id, 0.5, true)";
+    for by in ["", "GROUP BY id / 1000000", "GROUP BY CASE WHEN id % 50 = 0 THEN id END"] {
+        for partitions in [1, 3] {
+            let sql = format!("SELECT {calls} FROM t {by}");
+            let planned = async || plan_with(&function, &sql, partitions, &rows).await;
+            let answer = actual(planned().await, 4 * LITTLE_BYTES).await;
+            assert!(answer.spilled_bytes > 0, "{by}, {partitions} partitions");
+            assert_eq!(answer.sorted(), expected(planned().await).await.sorted(), "{by}, {partitions}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_users_aggregate_may_be_named_percentile_disc() {
+    let function = create_udaf(
+        "percentile_disc",
+        vec![DataType::Int64],
+        Arc::new(DataType::Int64),
+        Volatility::Immutable,
+        Arc::new(|_| Ok(Box::new(MaxAccumulator::try_new(&DataType::Int64)?))),
+        Arc::new(vec![DataType::Int64]),
+    );
+    let sql = "SELECT percentile_disc(id) FROM t GROUP BY id % 2";
+    let planned = plan_with(&function, sql, 1, &table(100, 10, 1)).await;
+    assert_eq!(actual(planned, PLENTY_BYTES).await.sorted(), ["98", "99"]);
 }
 
 #[tokio::test]

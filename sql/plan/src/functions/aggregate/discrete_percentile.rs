@@ -18,8 +18,8 @@ use datafusion::{
     physical_expr::{PhysicalExprRef, expressions::Literal},
 };
 
-use super::array_of;
-use crate::functions::collection::keys::Keys;
+use super::{Declared, array_of};
+use crate::functions::collection::keys::{Comparable, Keys};
 
 /// Returns the aggregate. Its arguments are the value, the fraction, and whether the order descends.
 pub fn function() -> Arc<AggregateUDF> {
@@ -73,6 +73,11 @@ pub struct PercentileRank {
 }
 
 impl PercentileRank {
+    /// Returns whether `function` is the built-in `PERCENTILE_DISC`. A user's aggregate may have the same name.
+    pub fn is_for(function: &AggregateUDF) -> bool {
+        function.name() == "percentile_disc" && function.inner().is::<Declared>()
+    }
+
     /// Reads the arguments of a call.
     pub fn of(arguments: &[PhysicalExprRef]) -> Result<Self> {
         let constant = |at: usize| arguments[at].downcast_ref::<Literal>().map(|it| it.value().clone());
@@ -87,20 +92,29 @@ impl PercentileRank {
         Box::new(Groups { lists, rank: self })
     }
 
+    /// Returns the index of the result among `count` ascending values, or `None` if the result is NULL.
+    pub fn index(&self, count: usize) -> Option<usize> {
+        let fraction = self.fraction?;
+        // Multiplying only gets near: `0.28 * 25.0` is more than 7.
+        let lowest = ((fraction * count as f64) as usize).saturating_sub(2);
+        let rank = (lowest..count).find(|rank| (rank + 1) as f64 / count as f64 >= fraction)?;
+        Some(if self.descends { count - 1 - rank } else { rank })
+    }
+
+    /// Returns bytes that sort in the order in which [`Self::index`] counts the values.
+    pub fn sort_keys(values: &ArrayRef) -> Result<ArrayRef> {
+        Ok(Arc::new(Comparable::of(values.data_type())?.rows(values)?.try_into_binary()?))
+    }
+
     /// Returns the value at this rank of each list, or NULL for a list without values.
     fn select(&self, lists: &ListArray) -> Result<ArrayRef> {
         let keys = Keys::of(lists.values())?;
         let mut positions: Vec<u32> = Vec::new();
         let selected = lists.offsets().windows(2).enumerate().map(|(row, ends)| {
-            let fraction = self.fraction.filter(|_| lists.is_valid(row) && ends[0] < ends[1])?;
             positions.clear();
             positions.extend(ends[0] as u32..ends[1] as u32);
-            let count = positions.len();
-            // Multiplying would miss ranks: `0.28 * 25.0` is more than 7.
-            let share = |position: &u32| f64::from(position - ends[0] as u32 + 1) / count as f64;
-            let rank = positions.partition_point(|position| share(position) < fraction);
-            let rank = if self.descends { count - 1 - rank } else { rank };
-            Some(*positions.select_nth_unstable_by_key(rank, |position| keys.get(*position as usize)).1)
+            let index = self.index(positions.len()).filter(|_| lists.is_valid(row))?;
+            Some(*positions.select_nth_unstable_by_key(index, |position| keys.get(*position as usize)).1)
         });
         Ok(take(lists.values(), &UInt32Array::from_iter(selected), None)?)
     }

@@ -249,7 +249,7 @@ fn standard() -> Vec<Declared> {
         Declared::new(
             "percentile_disc",
             "PERCENTILE_DISC(fraction) WITHIN GROUP (ORDER BY value [DESC])",
-            "The first value whose cumulative distribution is at least `fraction`.",
+            "The first non-NULL value whose cumulative distribution reaches the constant `fraction` (0 to 1).",
         )
         .takes(|given| coerced(given, &[Kind::Any, Kind::Double, Kind::Boolean]))
         .returns(first_type)
