@@ -50,12 +50,12 @@ class Language:
     computed_share: float = 0.75
     has_nan: bool = False
 
-    def with_special_floats(self) -> "Language":
+    def with_special_floats(self) -> Language:
         """Adds NaN of both signs, the infinities and -0.0."""
         literals = {name: rules + SPECIAL_FLOATS.get(name, []) for name, rules in self.literals.items()}
         return replace(self.without(NOT_FOR_SPECIAL_FLOATS), literals=literals, has_nan=True)
 
-    def without(self, unwanted: Sequence[Rule]) -> "Language":
+    def without(self, unwanted: Sequence[Rule]) -> Language:
         """Leaves out some expressions."""
         kept = {
             name: [rule for rule in rules if rule not in unwanted] for name, rules in self.expressions.items()
@@ -73,8 +73,8 @@ class Node:
     name: str
     scope: str
     rule: Rule
-    parts: tuple["Node", ...] = ()
-    simplest: "Node | None" = None
+    parts: tuple[Node, ...] = ()
+    simplest: Node | None = None
 
     def sql(self) -> str:
         """Returns the text for Flink and Thalweg."""
@@ -92,7 +92,7 @@ class Node:
         before, found, _ = form.rpartition("ORDER BY")
         return bool(found) and before.count("(") == before.count(")")
 
-    def reductions(self) -> Iterator["Node"]:
+    def reductions(self) -> Iterator[Node]:
         """Yields copies in which one node is replaced by a descendant or by its simplest form."""
         if self.simplest:
             yield self.simplest
@@ -103,7 +103,7 @@ class Node:
             for reduced in part.reductions():
                 yield replace(self, parts=(*self.parts[:index], reduced, *self.parts[index + 1 :]))
 
-    def _descendants(self) -> Iterator["Node"]:
+    def _descendants(self) -> Iterator[Node]:
         for part in self.parts:
             yield part
             yield from part._descendants()

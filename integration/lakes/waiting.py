@@ -2,15 +2,12 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # Only a failing test waits this long.
 TIMEOUT_S = 240
 
 
-def wait_until(what: str, look: Callable[[], T | None], interval_s: float = 0.2) -> T:
+def wait_until[T](what: str, look: Callable[[], T | None], interval_s: float = 0.2) -> T:
     """Returns the first result of `look` that is true."""
     deadline = time.monotonic() + TIMEOUT_S
     while not (seen := look()):

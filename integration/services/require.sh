@@ -10,7 +10,7 @@ PATH=$PATH:/usr/sbin
 programs=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/programs
 
 # Commands, Debian's package, and conda-forge's packages. Hadoop 3.4 runs on Java 11 to 21, and
-# versions before 3.2 on Java 8, which Debian no longer has.
+# versions before 3.2 on Java 8. Debian has neither that nor Python 3.14.
 table='
 aarch64-linux-gnu-gcc    | crossbuild-essential-arm64 |
 c++                      | g++                        |
@@ -28,12 +28,12 @@ kadmin.local             | krb5-admin-server          | krb5
 kinit                    | krb5-user                  | krb5
 krb5kdc kdb5_util        | krb5-kdc                   | krb5
 mvn                      | maven                      | openjdk=17 maven
-npm node                 | npm                        | nodejs=22
+npm node                 | npm                        | nodejs=26
 openssl                  | openssl                    | openssl
 pgbouncer                | pgbouncer                  |
 postgres                 | postgresql                 | postgresql=15
 protoc                   | protobuf-compiler          |
-python3                  | python3-venv               | python=3.11
+python3                  | python3-venv               | python=3.14
 qemu-aarch64 qemu-x86_64 | qemu-user                  |
 shellcheck               | shellcheck                 | shellcheck
 sshd                     | openssh-server             |
@@ -58,10 +58,34 @@ look_up() {
   exit 2
 }
 
+# Reads the file `release` of the command's JDK, which is faster than starting a JVM. A version manager's
+# wrapper has none, and is taken as it is.
+is_java_for_hadoop() {
+  local release
+  release=$(dirname "$(readlink -f "$1")")/../release
+  [ ! -f "$release" ] || grep -qE '^JAVA_VERSION="(17|21)[."]' "$release"
+}
+
+# The machine's default Java may be too new, with one that fits installed beside it.
+link_installed_java() {
+  local home command
+  may_fetch || return 0
+  for home in /usr/lib/jvm/*; do
+    if [ ! -f "$home/release" ] || [ ! -x "$home/bin/$1" ] || ! is_java_for_hadoop "$home/bin/$1"; then continue; fi
+    mkdir -p "$programs/bin"
+    for command in java javac jar keytool; do
+      [ ! -x "$home/bin/$command" ] || ln -sf "$home/bin/$command" "$programs/bin/$command"
+    done
+    hash -r
+    return
+  done
+}
+
 is_installed() {
   case $1 in
     # Debian's python3 cannot create a virtual environment without python3-venv.
-    python3) python3 -c 'import ensurepip' 2>/dev/null ;;
+    python3) python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null ;;
+    java | javac | jar | keytool) command -v "$1" >/dev/null && is_java_for_hadoop "$(command -v "$1")" ;;
     # Debian keeps the servers outside the PATH.
     postgres) compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null ;;
     *) command -v "$1" >/dev/null ;;
@@ -133,8 +157,9 @@ may_fetch() { [[ :$PATH: == *":$programs/bin:"* ]]; }
 missing=() packages=()
 for command in "$@"; do
   look_up "$command"
+  [[ $debian != openjdk-17-* ]] || is_installed "$command" || link_installed_java "$command"
   ! is_installed "$command" || continue
-  if { ! may_install || [ "$command" = java8 ]; } && may_fetch; then
+  if { ! may_install || [[ $command == java8 || $command == python3 ]]; } && may_fetch; then
     mkdir -p "$programs/bin"
     # Tests that run side by side ask for the same commands.
     { flock 9 && fetch; } 9>"$programs/lock" >&2 </dev/null || true
@@ -147,6 +172,7 @@ done
 
 if may_install; then
   install_packages "${packages[@]}" >&2
+  [[ ${packages[*]} != *openjdk-17-* ]] || link_installed_java java
 else
   echo "missing: ${missing[*]}. Install the packages \`${packages[*]}\` (names as in Debian), or run this as root" \
     "with INSTALL_PACKAGES=yes." >&2

@@ -1,12 +1,12 @@
 """Sums up each day's orders on the cluster of the connection `thalweg_default`."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from airflow.sdk import DAG
 
 from thalweg_provider.operator import ThalwegSqlOperator
 
-with DAG("nightly", schedule="30 2 * * *", start_date=datetime(2026, 12, 1, tzinfo=timezone.utc)):
+with DAG("nightly", schedule="30 2 * * *", start_date=datetime(2026, 12, 1, tzinfo=UTC)):
     ThalwegSqlOperator(
         task_id="revenue",
         # The tables are in the cluster's lasting catalog.

@@ -11,13 +11,11 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 
 from thalweg_provider.client import Client, Patience
-
-T = TypeVar("T")
 
 # Only a failing test waits this long.
 TIMEOUT_S = 240
@@ -28,7 +26,7 @@ ENDLESS = f"""{SINK} SET 'execution.runtime-mode' = 'streaming';
     INSERT INTO sink SELECT id FROM ticks;"""
 
 
-def eventually(look: Callable[[], T], holds: Callable[[T], object] = bool) -> T:
+def eventually[T](look: Callable[[], T], holds: Callable[[T], object] = bool) -> T:
     """Returns the first result of `look` that `holds` accepts."""
     deadline = time.monotonic() + TIMEOUT_S
     while not holds(seen := look()):

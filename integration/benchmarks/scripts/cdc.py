@@ -35,14 +35,14 @@ TIMEOUT_S = 1800
 class Job:
     """A process, and the sum of the changes that it has printed."""
 
-    def __init__(self, process: "subprocess.Popen[str]") -> None:
+    def __init__(self, process: subprocess.Popen[str]) -> None:
         self.process = psutil.Process(process.pid)
         self._rows: Counter[str] = Counter()
         self._has_ended = False
         self._changed = threading.Condition()
         threading.Thread(target=self._read, args=[process], daemon=True).start()
 
-    def _read(self, process: "subprocess.Popen[str]") -> None:
+    def _read(self, process: subprocess.Popen[str]) -> None:
         for line in process.stdout or ():
             with self._changed:
                 if change := PRINTED.search(line):
