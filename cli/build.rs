@@ -37,7 +37,7 @@ fn link_cpu_check() {
         return;
     }
     let mut check = cc::Build::new();
-    check.file("cpu_check.c").inherit_rustflags(false).flag("-march=x86-64");
+    check.file("cpu_check.c").inherit_rustflags(false).std("c23").flag("-march=x86-64");
     if let Ok(fallback) = env::var("THALWEG_FALLBACK") {
         println!("cargo::rerun-if-changed={fallback}");
         check.define("FALLBACK", format!("{fallback:?}").as_str());

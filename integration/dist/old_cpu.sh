@@ -35,7 +35,7 @@ int main(int count, char **arguments) {
     printf("%s [%s] from %s.", BUILD, arguments[count - 1], from ? from : "its file");
 }
 C
-build() { cc -O2 -Wall -Wextra -Werror main.c "$@"; }
+build() { cc -std=c23 -O2 -Wall -Wextra -Werror main.c "$@"; }
 checked() { build "$here/../../cli/cpu_check.c" -DBUILD='"new"' "$@" -l:libzstd.so.1; }
 build -DBUILD='"old"' -o old
 zstd --quiet old

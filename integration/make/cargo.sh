@@ -23,8 +23,8 @@ state=$CARGO_TARGET_DIR/checkouts
 sources=$state/sources
 # Holds the path of the checkout that built last, and is touched when Cargo ends.
 last_build=$state/last-build
-# The build folders of all profiles and platforms, with those of the simulation and the fuzz targets.
-profiles() { printf '%s\n' "$CARGO_TARGET_DIR"{,-sim,-fuzz}/{*,*/*}/.fingerprint/ | sed 's|/\.fingerprint/$||'; }
+# The folders of our crates' builds in all profiles and platforms, with the simulation and the fuzz targets.
+list_own_builds() { own_builds=("$CARGO_TARGET_DIR"{,-sim,-fuzz}/{*,*/*}/build/thalweg*/*/); }
 
 # Prints `PID-START_TIME`, which a later process with the same pid does not share.
 process_id() {
@@ -68,21 +68,17 @@ reserve() {
 
 # A plain `cargo` may have built our crates from any sources.
 discard_unknown_builds() {
-  local profile filter=()
+  local filter=()
   [ ! -f "$last_build" ] || filter=(-newer "$last_build")
-  profiles | while read -r profile; do
-    [ -z "$profile" ] || find "$profile/.fingerprint" -path "$profile/.fingerprint/thalweg*" -type f "${filter[@]}" -delete
-  done
+  [ ${#own_builds[@]} = 0 ] ||
+    find "${own_builds[@]}" -maxdepth 2 -path '*/fingerprint/*' -type f "${filter[@]}" -delete
 }
 
 # Cargo does not notice that `env!("CARGO_MANIFEST_DIR")` names another checkout.
 discard_builds_with_paths() {
-  local profile file
-  profiles | while read -r profile; do
-    { grep -ls '^# env-dep:CARGO_MANIFEST_DIR=' /dev/null "$profile"/deps/*.d || true; } | while read -r file; do
-      file=${file%.d}
-      rm -rf "$profile"/.fingerprint/thalweg*-"${file##*-}"
-    done
+  local build
+  for build in "${own_builds[@]}"; do
+    if grep -qs '^# env-dep:CARGO_MANIFEST_DIR=' /dev/null "$build"out/*.d; then rm -rf "$build"fingerprint; fi
   done
 }
 
@@ -122,6 +118,7 @@ forget_edited_files() {
 reserve
 (
   cd "$checkout"
+  list_own_builds
   # Another user of this checkout may be building right now.
   [ -n "$(other_users)" ] || discard_unknown_builds
   [ "$(cat "$last_build" 2>/dev/null)" = "$checkout" ] || discard_builds_with_paths

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use arrow::array::RecordBatch;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::Options;
 use thalweg_sql::Session;

@@ -27,7 +27,15 @@ pub fn binary() -> Binary {
 /// Returns the path of a binary of the workspace, in the profile of the current executable.
 pub fn built(name: &str) -> PathBuf {
     let executable = env::current_exe().expect("a process has an executable");
-    let folder = executable.ancestors().skip(1).find(|folder| !folder.ends_with("deps"));
+    // A test is in `PROFILE/build/CRATE/HASH/out`, and a binary in `PROFILE`.
+    let folder = match executable.ancestors().nth(4) {
+        Some(build)
+            if build.ends_with("build") && executable.parent().is_some_and(|out| out.ends_with("out")) =>
+        {
+            build.parent()
+        }
+        _ => executable.parent(),
+    };
     let path = folder.expect("an executable is in a directory").join(name);
     assert!(path.exists(), "there is no `{}`; pass `--workspace` to Cargo", path.display());
     path

@@ -71,3 +71,6 @@ pub mod exactly_once;
 pub mod drill_jobs;
 pub mod yarn_drill;
 pub mod container_drill;
+
+// Only the tests use these. Cargo.toml says why they are no dev-dependencies.
+use {insta as _, jsonschema as _, proptest as _, sqllogictest as _};

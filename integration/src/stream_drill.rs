@@ -14,7 +14,7 @@ use arrow::{
     array::RecordBatch,
     util::display::{ArrayFormatter, FormatOptions},
 };
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
 use thalweg_sql::Session;

@@ -18,8 +18,8 @@ use tpchgen::generators::{
     RegionGenerator, SupplierGenerator,
 };
 use tpchgen_arrow::{
-    CustomerArrow, LineItemArrow, NationArrow, OrderArrow, PartArrow, PartSuppArrow, RecordBatchIterator,
-    RegionArrow, SupplierArrow,
+    CustomerArrow, LineItemArrow, NationArrow, OrderArrow, PartArrow, PartSuppArrow, RegionArrow,
+    SupplierArrow, arrow::array::RecordBatchReader,
 };
 
 use crate::{
@@ -76,15 +76,15 @@ fn write_table(table: &str, scale: Scale, folder: &Path) -> Result<()> {
     // Omit the Arrow schema, so that readers see plain strings instead of the generator's Arrow types.
     let options = ArrowWriterOptions::new().with_properties(properties).with_skip_arrow_metadata(true);
     let file = File::create(&path).with_context(|| path.display().to_string())?;
-    let mut writer = ArrowWriter::try_new_with_options(file, batches.schema().clone(), options)?;
+    let mut writer = ArrowWriter::try_new_with_options(file, batches.schema(), options)?;
     for batch in batches {
-        writer.write(&batch)?;
+        writer.write(&batch?)?;
     }
     writer.close()?;
     Ok(())
 }
 
-fn batches(table: &str, factor: f64) -> Box<dyn RecordBatchIterator> {
+fn batches(table: &str, factor: f64) -> Box<dyn RecordBatchReader> {
     match table {
         "customer" => Box::new(CustomerArrow::new(CustomerGenerator::new(factor, 1, 1))),
         "lineitem" => Box::new(LineItemArrow::new(LineItemGenerator::new(factor, 1, 1))),

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, env, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use krafka::consumer::IsolationLevel;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
 use thalweg_sql::Session;

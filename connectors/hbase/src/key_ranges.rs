@@ -61,7 +61,7 @@ fn compared(comparison: Comparison, value: &[u8], is_signed: bool) -> Option<Ran
     let (negatives, others) = (KeyRange::new(FIRST_NEGATIVE, &[]), KeyRange::new(&[], FIRST_NEGATIVE));
     let is_negative = negatives.contains(value);
     let (same_sign, other_sign) = if is_negative { (negatives, others) } else { (others, negatives) };
-    let other_sign = Some(other_sign).filter(|_| is_upper_bound != is_negative);
+    let other_sign = (is_upper_bound != is_negative).then_some(other_sign);
     Some(union(same_sign.intersection(&range).into_iter().chain(other_sign).collect()))
 }
 

@@ -108,7 +108,7 @@ async fn partitioned(
 ) -> Result<Vec<Split>> {
     let table = &options.table;
     let (column, bound_text) =
-        split_column(relation, Some(&**request.schema).filter(|_| options.sqoop.is_none()), partitions)?;
+        split_column(relation, options.sqoop.is_none().then_some(&**request.schema), partitions)?;
     let name = relation.dialect.quote(&column.name);
     let shares_snapshot = relation.dialect.shares_snapshots() && !request.is_streaming;
     let count = if shares_snapshot {

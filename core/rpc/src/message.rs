@@ -343,14 +343,14 @@ mod tests {
             task(VertexOutput::Edges, Partitioning::RoundRobin),
         ];
         let deploy = ToWorker::Deploy { term: Term(1), tasks };
-        assert_eq!(postcard::from_bytes::<ToWorker>(&postcard::to_stdvec(&deploy).unwrap()).unwrap(), deploy);
+        assert_eq!(postcard::from_bytes::<ToWorker>(&postcard::to_vec(&deploy).unwrap()).unwrap(), deploy);
 
         for kind in [FailureKind::Io, FailureKind::FetchFailed { edge: EdgeId(1), producer: attempt() }] {
             let failure = Failure::new(kind, "why").of(attempt(), WorkerId("w".to_owned()));
             let update = TaskUpdate::Failed { failure, metrics: TaskMetrics::default() };
             let failed = ToLeader::Task { attempt: attempt(), update };
             assert_eq!(
-                postcard::from_bytes::<ToLeader>(&postcard::to_stdvec(&failed).unwrap()).unwrap(),
+                postcard::from_bytes::<ToLeader>(&postcard::to_vec(&failed).unwrap()).unwrap(),
                 failed
             );
         }

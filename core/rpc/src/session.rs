@@ -75,7 +75,7 @@ fn codec() -> LengthDelimitedCodec {
 async fn write_messages<Out: Serialize>(write: impl AsyncWrite + Unpin, mut outgoing: mpsc::Receiver<Out>) {
     let mut frames = FramedWrite::new(write, codec());
     while let Some(message) = outgoing.recv().await {
-        let encoded = match postcard::to_stdvec(&message) {
+        let encoded = match postcard::to_vec(&message) {
             Ok(encoded) => encoded,
             Err(error) => return tracing::error!(%error, "cannot encode a message; closing the session"),
         };
@@ -124,7 +124,7 @@ async fn read_messages<In: DeserializeOwned>(
                 }
             }
             Err(error) => {
-                tracing::error!(%error, "cannot decode a message; closing the session");
+                tracing::error!(?error, "cannot decode a message; closing the session");
                 return ReadEnd::PeerClosed;
             }
         }

@@ -1,6 +1,6 @@
 # From the repository's root: docker build -f deploy/kubernetes/image/Dockerfile -t localhost/thalweg:0.1.0 .
 # build.sh makes the same image from a binary, without Docker.
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-trixie AS build
 WORKDIR /source
 COPY . .
 RUN make build PROFILE=release PORTABLE=yes INSTALL_PACKAGES=yes CARGO_TARGET_DIR=target \

@@ -42,7 +42,7 @@ impl Report {
     /// Prints the table as Markdown, and writes the figures to `json_file` if one is given.
     pub fn print(&self, json_file: Option<&Path>) -> Result<()> {
         let mut table = comfy_table::Table::new();
-        table.load_preset(comfy_table::presets::ASCII_MARKDOWN).set_header(&self.columns);
+        table.load_style(comfy_table::presets::ASCII_MARKDOWN).set_header(&self.columns);
         self.rows.iter().for_each(|row| {
             table.add_row(row);
         });

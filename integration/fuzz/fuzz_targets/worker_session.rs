@@ -21,7 +21,7 @@ fn check<M: Serialize + DeserializeOwned>(message: &[u8]) {
     decoding::check::<M, _>(
         message,
         |bytes| postcard::from_bytes(bytes),
-        |message| postcard::to_stdvec(message),
+        |message| postcard::to_vec(message),
     );
 }
 

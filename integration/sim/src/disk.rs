@@ -17,8 +17,8 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng};
-use redb::{Builder, Database, DatabaseError, StorageBackend};
+use rand::{RngExt as _, rngs::StdRng};
+use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
 use thalweg_scheduler::Disk;
 use tokio::time::Sleep;
 
@@ -216,29 +216,30 @@ impl Backend {
 }
 
 impl StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
-        self.with(|file, _| Ok(file.current.len() as u64))
+    fn len(&self) -> Result<u64, BackendError> {
+        self.with(|file, _| Ok(file.current.len() as u64)).map_err(Into::into)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.with(|file, _| {
             let from = offset as usize;
             let bytes = file.current.get(from..from + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
             out.copy_from_slice(bytes);
             Ok(())
         })
+        .map_err(Into::into)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.write(Write::Length(len))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        self.write(Write::Length(len)).map_err(Into::into)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         {
             let state = &mut *self.disk.0.lock();
             if state.crashes == self.crashes && state.failing_syncs > 0 {
                 state.failing_syncs -= 1;
-                return Err(io::Error::other("the simulated disk could not sync"));
+                return Err(io::Error::other("the simulated disk could not sync").into());
             }
         }
         self.with(|file, _| {
@@ -247,10 +248,11 @@ impl StorageBackend for Backend {
             }
             Ok(())
         })
+        .map_err(Into::into)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        Backend::write(self, Write::Bytes(offset, data.to_vec()))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Backend::write(self, Write::Bytes(offset, data.to_vec())).map_err(Into::into)
     }
 }
 

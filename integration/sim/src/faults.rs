@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use turmoil::Sim;
 
 use crate::{

@@ -3,7 +3,7 @@
 
 use std::{net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use thalweg_deploy::{
     scaler::Policy,
     system::{Role, Shape},

@@ -3,7 +3,7 @@
 
 use std::{cell::RefCell, fs::File, io::Read as _};
 
-use rand::{RngCore as _, SeedableRng as _, rngs::StdRng};
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
 thread_local! {
     static THREAD_RNG: RefCell<Option<StdRng>> = const { RefCell::new(None) };

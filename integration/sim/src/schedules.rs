@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use http::Method;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use serde_json::{Value, json};
 use thalweg_graph::JobId;
 

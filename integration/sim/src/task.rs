@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use thalweg_graph::{
     CheckpointId, Failure, FailureKind, RuntimeMode, TaskDescriptor, VertexOutput, WorkerId,
     checkpoint::{AfterBarrier, Barrier, SourceState, StoredPosition, SubtaskSnapshot},

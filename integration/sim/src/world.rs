@@ -8,7 +8,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use thalweg_graph::{
     Attempt, CheckpointId, JobId, WorkerId,
     checkpoint::{Barrier, Manifest},

@@ -4,7 +4,7 @@
 use std::{env, time::Duration};
 
 use anyhow::Result;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use tempfile::TempDir;
 use thalweg::Client;
 use thalweg_graph::JobId;

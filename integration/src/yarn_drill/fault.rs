@@ -1,7 +1,7 @@
 //! The processes that the YARN drill kills.
 
 use anyhow::Result;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 
 use crate::yarn::{Application, Container};
 

@@ -21,7 +21,7 @@ use std::{
 use anyhow::bail;
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use sqllogictest::{AsyncDB, DBOutput, Runner};
 use tempfile::TempDir;
 use thalweg::{Client, Execution, output::cell::Column};

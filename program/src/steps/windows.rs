@@ -215,7 +215,7 @@ impl<T: Row, C> WindowLogic<T, C> {
     {
         let (at, count) = match self.settings.windows.kind {
             WindowKind::Fixed { .. } => match open.binary_search_by_key(&end_ms, |window| window.end_ms) {
-                Ok(at) => return Some(at).filter(|_| end_ms - 1 > closed_ms),
+                Ok(at) => return (end_ms - 1 > closed_ms).then_some(at),
                 Err(at) => (at, 0),
             },
             // As in Flink, sessions that touch are merged.

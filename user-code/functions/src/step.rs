@@ -67,7 +67,7 @@ impl TableSink for StepConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        let step = Some(allowed_step(env, &request.sink.table)?).filter(|_| request.partition == 0);
+        let step = (request.partition == 0).then_some(allowed_step(env, &request.sink.table)?);
         Ok(Box::new(StepWriter { env: env.clone(), step, attempt: request.attempt, lease: Lease::current() }))
     }
 }

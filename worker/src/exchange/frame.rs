@@ -114,26 +114,26 @@ impl Frame {
     pub fn encode(&self) -> Vec<u8> {
         let (kind, channel, body) = match self {
             Frame::Open(channel, request) => {
-                let body = postcard::to_stdvec(request).expect("a request is plain data");
+                let body = postcard::to_vec(request).expect("a request is plain data");
                 (OPEN, *channel, body)
             }
             Frame::Fetch(channel, request) => {
-                (FETCH, *channel, postcard::to_stdvec(request).expect("a request is plain data"))
+                (FETCH, *channel, postcard::to_vec(request).expect("a request is plain data"))
             }
             Frame::Credit(channel, bytes) => (CREDIT, *channel, bytes.to_le_bytes().to_vec()),
             Frame::RowCredit(channel, credit) => {
-                (ROW_CREDIT, *channel, postcard::to_stdvec(credit).expect("a credit is plain data"))
+                (ROW_CREDIT, *channel, postcard::to_vec(credit).expect("a credit is plain data"))
             }
             Frame::Close(channel) => (CLOSE, *channel, Vec::new()),
             Frame::Block(channel, bytes) => (BLOCK, *channel, bytes.to_vec()),
             Frame::Signal(channel, signal) => {
-                let body = postcard::to_stdvec(signal).expect("a signal is plain data");
+                let body = postcard::to_vec(signal).expect("a signal is plain data");
                 (SIGNAL, *channel, body)
             }
             Frame::End(channel) => (END, *channel, Vec::new()),
             Frame::Failed(channel, FetchFailed { partition, why }) => {
                 let why = why[..why.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
-                let body = postcard::to_stdvec(&FetchFailed { partition: *partition, why });
+                let body = postcard::to_vec(&FetchFailed { partition: *partition, why });
                 (FAILED, *channel, body.expect("a failure is plain data"))
             }
             Frame::Ping => (PING, 0, Vec::new()),

@@ -123,7 +123,7 @@ impl Pregel {
         while let Some(page) = self.request(PregelCall::Store { page: pages.len() })?.0.pop() {
             pages.push(Bytes::from(rows::encode(&page)?));
         }
-        Ok(Buffer::from_vec(postcard::to_stdvec(&pages).map_err(io::Error::other)?))
+        Ok(Buffer::from_vec(postcard::to_vec(&pages).map_err(io::Error::other)?))
     }
 
     fn restore(&self, state: &[u8]) -> Result<()> {

@@ -83,7 +83,7 @@ impl ChunkHeader {
 
 pub fn encode(message: &impl Serialize, batches: &[RecordBatch]) -> Result<Vec<Vec<u8>>> {
     let batches = batches.iter().map(|batch| Ok(rows::encode(&compacted(batch)?)?));
-    std::iter::once(Ok(postcard::to_stdvec(message).map_err(io::Error::other)?)).chain(batches).collect()
+    std::iter::once(Ok(postcard::to_vec(message).map_err(io::Error::other)?)).chain(batches).collect()
 }
 
 pub fn decode<M: DeserializeOwned>(frame: Vec<Buffer>) -> Result<(M, Vec<RecordBatch>)> {

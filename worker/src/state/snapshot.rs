@@ -60,13 +60,15 @@ pub struct Restored {
 
 /// Encodes a subtask's non-keyed state.
 pub fn encode_value(value: &impl Serialize) -> Bytes {
-    postcard::to_stdvec(value).expect("a state is plain data").into()
+    postcard::to_vec(value).expect("a state is plain data").into()
 }
 
 /// Decodes non-keyed state written by [`encode_value`].
 pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::from_bytes(bytes).map_err(|error| {
-        DataFusionError::Plan(format!("the state of an operator cannot be decoded: {error}"))
+        DataFusionError::Plan(format!(
+            "the state of an operator cannot be decoded: invalid bytes ({error:?})"
+        ))
     })
 }
 

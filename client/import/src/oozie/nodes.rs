@@ -74,7 +74,7 @@ impl<'a> Nodes<'a> {
             for next in successors(node, scope).into_iter().rev() {
                 let waiting = entries.entry(next).or_default();
                 *waiting -= 1;
-                ready.extend(Some(next).filter(|_| *waiting == 0));
+                ready.extend((*waiting == 0).then_some(next));
             }
         }
         match entries.iter().find(|(_, waiting)| **waiting > 0) {

@@ -133,7 +133,7 @@ pub fn to_frequency(value: &Value) -> Evaluated<Frequency> {
         Value::Frequency(frequency) => *frequency,
         other => Frequency { step: Step::Minutes(to_number(other)?), is_at_end: false },
     };
-    Some(frequency)
-        .filter(|_| frequency.step.minutes() > 0)
+    (frequency.step.minutes() > 0)
+        .then_some(frequency)
         .ok_or_else(|| "a frequency must be positive".to_owned())
 }

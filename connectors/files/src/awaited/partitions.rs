@@ -94,7 +94,7 @@ impl Level<'_> {
     /// Returns the value in a directory's name, if it is wanted.
     fn value_in(&self, name: &str) -> Option<String> {
         let (key, value) = name.split_once('=').filter(|_| !is_hidden(name))?;
-        let value = Some(unescape(value)).filter(|_| unescape(key).eq_ignore_ascii_case(self.key))?;
+        let value = unescape(key).eq_ignore_ascii_case(self.key).then_some(unescape(value))?;
         let padded = self.is_number.then(|| format!("{value:0>2}"));
         [Some(value), padded].into_iter().flatten().find(|value| part_matches(self.value, value))
     }

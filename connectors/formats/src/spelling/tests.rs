@@ -27,7 +27,7 @@ const UNITS: [(TimeUnit, i64); 4] = [
 fn assert_same_as_arrow(column: &ArrayRef) {
     let column = column.slice(1, column.len() - 1);
     let columns = |second: ArrayRef| RecordBatch::try_from_iter([("a", Arc::clone(&column)), ("b", second)]);
-    for delimiter in [b',', b' ', b':', b'-', b'.', b'1'] {
+    for delimiter in *b", :-.1" {
         assert_same_csv(&columns(Arc::clone(&column)).unwrap(), delimiter);
     }
     let item = Arc::new(Field::new_list_field(column.data_type().clone(), true));

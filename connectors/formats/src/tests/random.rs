@@ -12,7 +12,7 @@ use arrow::{
     compute::{cast, nullif},
     datatypes::{DataType, Field, Fields, IntervalMonthDayNano, IntervalUnit, SchemaRef, TimeUnit},
 };
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use crate::{epoch_time::NANOS_PER_SECOND, schema::children};
 

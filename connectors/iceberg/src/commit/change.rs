@@ -172,7 +172,7 @@ fn has_deleted_since(table: &Table, pin: PinnedSnapshot) -> bool {
 fn identity_columns(table: &Table, spec: &TypedSpec) -> Vec<Option<(String, Primitive)>> {
     let columns = spec.fields().map(|(field, primitive)| {
         let column = table.metadata().current_schema().column_by_id(field.source_id)?;
-        Some((column.name.clone(), primitive?.clone())).filter(|_| field.transform == Transform::Identity)
+        (field.transform == Transform::Identity).then_some((column.name.clone(), primitive?.clone()))
     });
     columns.collect()
 }

@@ -474,7 +474,7 @@ impl<'a> OpenLogTask<'a> {
                 if withheld.transactions.last() != Some(&change.transaction) {
                     withheld.transactions.push(change.transaction);
                 }
-                withheld.last_key = Some((number, key.clone())).filter(|_| !key.is_empty());
+                withheld.last_key = (!key.is_empty()).then_some((number, key.clone()));
             }
         }
         snapshot.limit_changes(CHUNK_CHANGES_MAX);

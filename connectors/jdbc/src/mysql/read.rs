@@ -195,7 +195,7 @@ async fn next_batch(
     let columns = decoders.iter_mut().map(|(decoder, _)| decoder.finish()).collect();
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     let batch = RecordBatch::try_new_with_options(Arc::clone(&select.schema), columns, &options);
-    Ok(Some(batch.map_err(|error| permanent(error.to_string()))?).filter(|_| rows > 0))
+    Ok((rows > 0).then_some(batch.map_err(|error| permanent(error.to_string()))?))
 }
 
 /// Names the row by its primary key if the query reads that, and else by its number.

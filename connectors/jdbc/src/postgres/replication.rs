@@ -261,7 +261,7 @@ fn server_error(body: &[u8]) -> DriverError {
         let found = body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[letter]));
         found.map(|text| String::from_utf8_lossy(text).trim_end_matches('.').to_owned())
     };
-    let texts = Vec::from_iter([b'M', b'D', b'H'].into_iter().filter_map(field));
+    let texts = Vec::from_iter(b"MDH".iter().copied().filter_map(field));
     DriverError::new(kind_of(&field(b'C').unwrap_or_default()), texts.join("; "))
 }
 

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{Rng as _, distr::Alphanumeric};
+use rand::{RngExt as _, distr::Alphanumeric};
 use thalweg_deploy::system::{ContainerId, IntentId, Shape};
 use tokio::time::Instant;
 

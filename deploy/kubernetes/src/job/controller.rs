@@ -59,7 +59,7 @@ pub(crate) async fn control(server: &ApiServer, setup: &Setup, cluster: &str) ->
         Ok(security) => security,
         Err(error) => {
             tracing::error!(%error, "cannot run ThalwegJobs");
-            return std::future::pending().await;
+            std::future::pending().await
         }
     };
     let kind = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, VERSION, KIND), PLURAL);

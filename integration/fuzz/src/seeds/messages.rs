@@ -121,7 +121,7 @@ fn to_worker() -> Vec<ToWorker> {
 /// Returns one input per message, and one with all messages framed as a session. `alone` and `connection` are
 /// the target's selector bytes for these two forms.
 fn of<M: Serialize>(alone: u8, connection: u8, messages: &[M]) -> Vec<Vec<u8>> {
-    let encode = |message| postcard::to_stdvec(message).expect("a message is plain data");
+    let encode = |message| postcard::to_vec(message).expect("a message is plain data");
     let encoded: Vec<Vec<u8>> = messages.iter().map(encode).collect();
     let framed = |message: &Vec<u8>| [&(message.len() as u32).to_be_bytes()[..], message].concat();
     let session = [connection].into_iter().chain(encoded.iter().flat_map(framed)).collect();

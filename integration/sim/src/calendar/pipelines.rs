@@ -1,7 +1,7 @@
 //! Draws the schedules of a seed. Their times and dependencies are known here by plain arithmetic, so the
 //! checks do not rely on the scheduler's own.
 
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::json;
 use thalweg_scheduler::schedules::Schedule;
 

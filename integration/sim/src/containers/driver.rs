@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use async_trait::async_trait;
-use rand::Rng as _;
+use rand::RngExt as _;
 use thalweg_deploy::system::{ContainerSystem, LeadershipLost, Link, Order, Report};
 
 use super::pool::Pool;

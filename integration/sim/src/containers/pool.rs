@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use rand::{Rng as _, rngs::StdRng, seq::IteratorRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IteratorRandom as _};
 use thalweg_deploy::system::{Ask, Cause, ContainerId, Event, Grant, IntentId, Offer, Order, Shape};
 
 use crate::{event::Event as Traced, world::World};

@@ -98,7 +98,7 @@ fn to_worker() -> Vec<ToWorker> {
 
 /// Encodes a message in wire format: a big-endian length followed by the payload.
 fn framed<M: Serialize>(message: &M) -> Vec<u8> {
-    let encoded = postcard::to_stdvec(message).unwrap();
+    let encoded = postcard::to_vec(message).unwrap();
     [&(encoded.len() as u32).to_be_bytes()[..], &encoded].concat()
 }
 
@@ -127,7 +127,7 @@ fn drain_with_timeout<In: DeserializeOwned + Send + 'static>(bytes: Vec<u8>) -> 
 /// Checks that any message decoded from `bytes` survives a round trip.
 fn check_decoded<M: DeserializeOwned + Serialize + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(message) = postcard::from_bytes::<M>(bytes) {
-        let again = postcard::to_stdvec(&message).unwrap();
+        let again = postcard::to_vec(&message).unwrap();
         assert_eq!(postcard::from_bytes::<M>(&again).unwrap(), message);
     }
 }
@@ -166,8 +166,8 @@ proptest! {
         leader in 0..to_leader().len(), worker in 0..to_worker().len(), mutations in mutations()
     ) {
         let (leader, worker) = (&to_leader()[leader], &to_worker()[worker]);
-        check_decoded::<ToLeader>(&mutate(&postcard::to_stdvec(leader).unwrap(), &mutations));
-        check_decoded::<ToWorker>(&mutate(&postcard::to_stdvec(worker).unwrap(), &mutations));
+        check_decoded::<ToLeader>(&mutate(&postcard::to_vec(leader).unwrap(), &mutations));
+        check_decoded::<ToWorker>(&mutate(&postcard::to_vec(worker).unwrap(), &mutations));
     }
 }
 

@@ -205,7 +205,7 @@ async fn tables_share_one_slot_which_ends_with_a_job_without_checkpoints() {
     // The quiet table must not hold the join back while the other is busy.
     server.run("INSERT INTO orders VALUES (2, 1, '2025-01-03')").await;
     let busy = async {
-        for id in 3.. {
+        for id in 3..u32::MAX {
             server
                 .run(&format!("INSERT INTO orders VALUES ({id}, 1, TIMESTAMP '2025-01-04' + '{id} s')"))
                 .await;

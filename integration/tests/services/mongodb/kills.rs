@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use mongodb::bson::doc;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
 use thalweg_integration::{

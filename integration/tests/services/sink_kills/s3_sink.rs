@@ -4,7 +4,7 @@
 use std::{env, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg::Client;
 use thalweg_integration::{
     binary::binary,

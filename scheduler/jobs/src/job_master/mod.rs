@@ -376,7 +376,7 @@ impl JobMaster {
                 .flatten()
                 .min()
             }
-            Stage::Stopping { until } | Stage::Draining { until } => Some(until).filter(|_| !output_busy),
+            Stage::Stopping { until } | Stage::Draining { until } => (!output_busy).then_some(until),
             Stage::Reconciling | Stage::Committing | Stage::Deciding | Stage::Aborting | Stage::Ended => None,
         }
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
-use rand::RngCore as _;
+use rand::Rng as _;
 use rand_core_06::{Error, RngCore};
 
 /// A disk that takes longer for one write counts as hung.

@@ -7,7 +7,7 @@ use openraft::{
     storage::{RaftLogStorage as _, RaftLogStorageExt as _},
     testing::{StoreBuilder, Suite, blank_ent},
 };
-use redb::{Database, DatabaseError, ReadableDatabase as _};
+use redb::{Database, DatabaseError, ReadableDatabase as _, ReadableTable as _};
 use tempfile::TempDir;
 use thalweg_scheduler_core::disk::Files;
 use tokio::sync::mpsc;

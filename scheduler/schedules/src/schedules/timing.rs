@@ -100,7 +100,7 @@ impl Timing {
     /// Returns the zone's distance from UTC at `time`, if the rule's times move when that distance does.
     pub(super) fn utc_offset_s(&self, time: Timestamp) -> Option<i32> {
         let Rule::Cron { cron, zone } = &self.rule else { return None };
-        let time = Some(time).filter(|_| !cron.is_hourly)?;
+        let time = (!cron.is_hourly).then_some(time)?;
         Some(self.local(time)?.with_timezone(zone).offset().fix().local_minus_utc())
     }
 

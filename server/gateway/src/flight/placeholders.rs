@@ -171,7 +171,8 @@ fn names_column(token: &Token<'_>, column: &Column) -> bool {
 fn named_tables(tokens: &[Token<'_>], session: &Session) -> Vec<TablePath> {
     let mut paths = Vec::new();
     for start in (1..tokens.len()).filter(|at| is_among(&tokens[at - 1], &BEFORE_TABLE)) {
-        let qualifiers = tokens[start + 1..].chunks_exact(2).take(2).take_while(|pair| pair[0].text == ".");
+        let qualifiers =
+            tokens[start + 1..].as_chunks::<2>().0.iter().take(2).take_while(|pair| pair[0].text == ".");
         let mut parts = vec![name(&tokens[start])];
         parts.extend(qualifiers.map(|pair| name(&pair[1])));
         if tokens[start].is_hiveql {

@@ -76,6 +76,6 @@ mod tests {
         };
         let references = [sum, Reference::MatchNumber, Reference::IsMatched];
         assert_eq!(postcard::from_bytes::<[Reference; 3]>(&stored).unwrap(), references);
-        assert_eq!(postcard::to_stdvec(&references).unwrap(), stored);
+        assert_eq!(postcard::to_vec(&references).unwrap(), stored);
     }
 }

@@ -435,11 +435,12 @@ impl OperatorKind {
 impl StreamFragment {
     /// Serializes the fragment. The format is only stable within one build.
     pub fn encode(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a fragment is plain data").into()
+        postcard::to_vec(self).expect("a fragment is plain data").into()
     }
 
     /// Deserializes the output of [`Self::encode`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, postcard::Error> {
+    pub fn decode(bytes: &[u8]) -> std::io::Result<Self> {
         postcard::from_bytes(bytes)
+            .map_err(|error| std::io::Error::other(format!("invalid bytes ({error:?})")))
     }
 }

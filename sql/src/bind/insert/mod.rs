@@ -74,7 +74,7 @@ impl Binder<'_> {
             descriptor.options = pinned.options;
         }
         let mut reader = *self;
-        reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
+        reader.name_scope.written = (!insert.hint.contains_key("path")).then_some(&path);
         let is_inferred = self.has_database_columns(&path, &table);
         reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
         reader.name_scope.copies_all_rows = is_inferred

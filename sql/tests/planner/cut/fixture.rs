@@ -34,8 +34,8 @@ use tpchgen::generators::{
     RegionGenerator, SupplierGenerator,
 };
 use tpchgen_arrow::{
-    CustomerArrow, LineItemArrow, NationArrow, OrderArrow, PartArrow, PartSuppArrow, RecordBatchIterator,
-    RegionArrow, SupplierArrow,
+    CustomerArrow, LineItemArrow, NationArrow, OrderArrow, PartArrow, PartSuppArrow, RegionArrow,
+    SupplierArrow, arrow::array::RecordBatchReader,
 };
 
 use super::driver;
@@ -49,7 +49,7 @@ impl Tables {
     /// Generates all eight tables.
     pub fn generate() -> Self {
         let directory = TempDir::new().unwrap();
-        let tables: [(&str, Box<dyn RecordBatchIterator>); 8] = [
+        let tables: [(&str, Box<dyn RecordBatchReader>); 8] = [
             ("customer", Box::new(CustomerArrow::new(CustomerGenerator::new(SCALE, 1, 1)))),
             ("lineitem", Box::new(LineItemArrow::new(LineItemGenerator::new(SCALE, 1, 1)))),
             ("nation", Box::new(NationArrow::new(NationGenerator::new(SCALE, 1, 1)))),
@@ -136,13 +136,13 @@ impl Tables {
 const TABLES: [&str; 8] =
     ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
 
-fn write(path: &Path, batches: Box<dyn RecordBatchIterator>) {
+fn write(path: &Path, batches: Box<dyn RecordBatchReader>) {
     // Write several row groups, so that a file can be divided among subtasks.
     let properties = WriterProperties::builder().set_max_row_group_row_count(Some(5_000)).build();
     let file = File::create(path).unwrap();
-    let mut writer = ArrowWriter::try_new(file, Arc::clone(batches.schema()), Some(properties)).unwrap();
+    let mut writer = ArrowWriter::try_new(file, batches.schema(), Some(properties)).unwrap();
     for batch in batches {
-        writer.write(&batch).unwrap();
+        writer.write(&batch.unwrap()).unwrap();
     }
     writer.close().unwrap();
 }

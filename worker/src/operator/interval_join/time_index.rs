@@ -79,7 +79,7 @@ type TimeAndId = (i64, u64);
 
 /// The rows of one key hash, in order.
 enum RowsByTime {
-    List(SmallVec<[TimeAndId; 1]>),
+    List(SmallVec<TimeAndId, 1>),
     Tree(BTreeSet<TimeAndId>),
 }
 
@@ -166,7 +166,7 @@ impl TimeIndex {
             if let Some(key) = self.position(*hash) {
                 self.keys[key].1.insert((*time, id));
             } else {
-                self.keys.push((*hash, RowsByTime::List(SmallVec::from_buf([(*time, id)]))));
+                self.keys.push((*hash, RowsByTime::List(SmallVec::from([(*time, id)]))));
                 self.add_slot(self.keys.len() - 1);
             }
         }

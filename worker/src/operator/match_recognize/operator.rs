@@ -111,7 +111,7 @@ impl Operator for MatchRecognize {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let input = self.recognizer.prepare(&batch)?;
         let keys = Vec::from_iter(
-            (0..batch.num_rows()).map(|row| PartitionKey(SmallVec::from_slice(input.keys.value(row)))),
+            (0..batch.num_rows()).map(|row| PartitionKey(SmallVec::from(input.keys.value(row)))),
         );
         self.state.load(&keys)?;
         self.keys = keys.into_iter();

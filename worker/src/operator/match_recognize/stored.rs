@@ -15,7 +15,7 @@ use crate::state::heap::heap_bytes;
 
 /// The encoded `PARTITION BY` values. Two `BIGINT`s need no allocation.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PartitionKey(pub SmallVec<[u8; 24]>);
+pub struct PartitionKey(pub SmallVec<u8, 24>);
 
 #[derive(Default)]
 pub struct StoredPartition(pub Partition);
@@ -33,7 +33,7 @@ impl Row for PartitionKey {
 
     fn reader(array: ArrayRef) -> Result<impl Reader<Self>> {
         let keys = array.as_binary_opt::<i32>().context("it has no partition keys")?.clone();
-        Ok(move |at| Ok(Self(SmallVec::from_slice(keys.value(at)))))
+        Ok(move |at| Ok(Self(SmallVec::from(keys.value(at)))))
     }
 
     fn heap_bytes(&self) -> usize {

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 use super::running::{Running, Slide};
 
 /// A value in Arrow's row format.
-type EncodedValue = SmallVec<[u8; 16]>;
+type EncodedValue = SmallVec<u8, 16>;
 
 /// What a value takes in a hash table of average load.
 const ENTRY_BYTES: usize = 48;
@@ -54,8 +54,8 @@ impl RunningDistinct {
             *copies += 1;
             return false;
         }
-        values.copies.insert(EncodedValue::from_slice(value), 1);
-        values.unlogged.extend(self.has_checkpoints.then(|| EncodedValue::from_slice(value)));
+        values.copies.insert(EncodedValue::from(value), 1);
+        values.unlogged.extend(self.has_checkpoints.then(|| EncodedValue::from(value)));
         self.bytes += ENTRY_BYTES + value.len();
         true
     }

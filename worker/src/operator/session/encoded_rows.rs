@@ -25,7 +25,7 @@ pub fn decode<'a>(fields: &Fields, rows: impl Iterator<Item = &'a [u8]>) -> Resu
 
 /// A list of encoded rows, each after its length as a little-endian `u32`.
 #[derive(Clone, Default)]
-pub struct EncodedRows(SmallVec<[u8; INLINE_BYTES]>);
+pub struct EncodedRows(SmallVec<u8, INLINE_BYTES>);
 
 impl EncodedRows {
     /// Creates a list of one row.
@@ -37,13 +37,13 @@ impl EncodedRows {
 
     fn zeroed(bytes: usize) -> Self {
         Self(match bytes <= INLINE_BYTES {
-            true => SmallVec::from_buf_and_len([0; INLINE_BYTES], bytes),
+            true => SmallVec::from(&[0; INLINE_BYTES][..bytes]),
             false => SmallVec::from_vec(vec![0; bytes]),
         })
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Self {
-        Self(SmallVec::from_slice(bytes))
+        Self(SmallVec::from(bytes))
     }
 
     pub fn bytes(&self) -> &[u8] {
@@ -53,7 +53,7 @@ impl EncodedRows {
     pub fn append(&mut self, other: Self) {
         match self.0.is_empty() {
             true => *self = other,
-            false => self.0.extend_from_slice(&other.0),
+            false => self.0.extend(&other.0),
         }
     }
 

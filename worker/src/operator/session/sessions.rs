@@ -130,10 +130,12 @@ impl OpenSessions {
     }
 
     fn encode(&self, mut bytes: Vec<u8>) -> Result<Vec<u8>> {
-        bytes = postcard::to_extend(&(VERSION, self.last_id), bytes)?;
+        postcard::to_extend(&(VERSION, self.last_id), &mut bytes)?;
         for Session { first_ms, last_ms, id, first_bytes, pages, rows } in &self.open {
-            bytes =
-                postcard::to_extend(&(first_ms, last_ms, id, first_bytes, pages, rows.bytes().len()), bytes)?;
+            postcard::to_extend(
+                &(first_ms, last_ms, id, first_bytes, pages, rows.bytes().len()),
+                &mut bytes,
+            )?;
             bytes.extend_from_slice(rows.bytes());
         }
         Ok(bytes)

@@ -23,7 +23,7 @@ use crate::state::{
 #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoredKey {
     pub group: KeyGroup,
-    bytes: SmallVec<[u8; 16]>,
+    bytes: SmallVec<u8, 16>,
 }
 
 /// Returns the key of each row of `columns`.
@@ -41,13 +41,13 @@ pub fn key_columns<'a>(schema: &Schema, keys: impl Iterator<Item = &'a StoredKey
 /// Returns the key of one of the pages of `key`.
 pub fn page_key(key: &StoredKey, id: u64) -> StoredKey {
     let mut page = key.clone();
-    page.bytes.extend_from_slice(&id.to_be_bytes());
+    page.bytes.extend(id.to_be_bytes());
     page
 }
 
 impl StoredKey {
     fn new(group: KeyGroup, bytes: &[u8]) -> Self {
-        Self { group, bytes: SmallVec::from_slice(bytes) }
+        Self { group, bytes: SmallVec::from(bytes) }
     }
 
     fn fields() -> Fields {

@@ -11,7 +11,7 @@ const CHILDREN: usize = if cfg!(test) { 4 } else { 31 };
 
 /// A partition's row ids, best rank first. A row with weight `n` appears `n` times.
 pub enum RankList {
-    Leaf(SmallVec<[u32; INLINE_ROWS]>),
+    Leaf(SmallVec<u32, INLINE_ROWS>),
     Branch(Box<BranchNode>),
 }
 

@@ -113,7 +113,7 @@ impl DistinctTotals {
 #[derive(Clone, Default)]
 struct FloatSum {
     /// Floats whose bits do not overlap, smallest first. Their sum is exact.
-    terms: SmallVec<[f64; 3]>,
+    terms: SmallVec<f64, 3>,
     /// NaN, infinities and the values that could make the terms overflow.
     large: Vec<f64>,
 }
@@ -122,7 +122,7 @@ impl FloatSum {
     fn add(&mut self, value: f64, sign: i64) {
         if value.abs() < LARGE_FLOAT {
             let mut sum = value * sign as f64;
-            self.terms.retain(|term| {
+            self.terms.retain_mut(|term| {
                 // Knuth's TwoSum: the term becomes the rounding error.
                 let rounded = sum + *term;
                 let added = rounded - sum;

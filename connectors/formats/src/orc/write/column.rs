@@ -200,7 +200,7 @@ impl Column {
             .into_iter()
             .for_each(|size| put_integer(&mut encoding, ENCODING_DICTIONARY_SIZE, size as u64));
 
-        let present = Some(std::mem::take(&mut self.present)).filter(|_| of_stripe.has_null);
+        let present = of_stripe.has_null.then_some(std::mem::take(&mut self.present));
         let values = std::mem::replace(
             &mut self.values,
             Values::new(&self.stored_type, self.dictionary_threshold > 0.0),

@@ -113,7 +113,7 @@ impl Statistics {
     /// Returns the part's field number.
     fn encode_part(&self, data_type: &DataType, part: &mut Vec<u8>) -> Option<u64> {
         let bounds = self.bounds.into_iter().flat_map(|(min, max)| [(MINIMUM, min), (MAXIMUM, max)]);
-        let sum = Some((SUM, self.sum)).filter(|_| !self.has_overflowed);
+        let sum = (!self.has_overflowed).then_some((SUM, self.sum));
         Some(match data_type {
             DataType::Struct(_) => return None,
             DataType::Boolean => {

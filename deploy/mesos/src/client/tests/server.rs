@@ -65,7 +65,7 @@ impl Server {
         let server = Self { address: listener.local_addr().unwrap().to_string(), requests: Arc::default() };
         let requests = server.requests.clone();
         tokio::spawn(async move {
-            for connection in 0.. {
+            for connection in 0..usize::MAX {
                 let (socket, _) = listener.accept().await.unwrap();
                 let (tls, script, requests) = (tls.clone(), script.clone(), requests.clone());
                 tokio::spawn(async move {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use thalweg_graph::{JobId, Term, job_queues::JobQueues};
 use thalweg_scheduler_core::{clock::Timestamp, testing::registration};
 

@@ -105,7 +105,7 @@ impl ScheduleRecord {
             self.begin(RunRecord { key: backfill.key.clone(), ..run }, step);
             open += 1;
         }
-        self.backfill = Some(backfill).filter(|_| open > 0);
+        self.backfill = (open > 0).then_some(backfill);
     }
 
     fn advance_reruns(&mut self, step: &mut Step) {
