@@ -13,6 +13,11 @@ const EXCEPTIONS: &[&str] = &[
     "email_address/default",
     "email_address/serde",
     "email_address/serde_support",
+    // They enable no code of these crates.
+    "email_address/std",
+    "md-5/default",
+    "md-5/std",
+    "num-integer/default",
 ];
 
 /// One compilation of a crate. A crate that build scripts also use has a second one.
