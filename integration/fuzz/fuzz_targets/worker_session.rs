@@ -20,8 +20,8 @@ use tokio::{
 fn check<M: Serialize + DeserializeOwned>(message: &[u8]) {
     decoding::check::<M, _>(
         message,
-        |bytes| postcard::from_bytes(bytes),
-        |message| postcard::to_vec(message),
+        |bytes| postcard::from_bytes(bytes).map_err(std::io::Error::other),
+        |message| postcard::to_vec(message).map_err(std::io::Error::other),
     );
 }
 
