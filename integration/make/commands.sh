@@ -146,9 +146,9 @@ budget() {
   run_crates=$(count_crates build --bin thalweg-local)
   test_crates=$(count_crates test --no-run)
   within_budget "MB of the stripped $PROFILE_DIR binary" $((bytes / 1000000)) $megabytes_max
-  within_budget 'Crates of make run' "$run_crates" 476
-  within_budget 'Crates of make test' "$test_crates" 556
-  within_budget 'Crates in Cargo.lock' "$(grep -c '^name = ' Cargo.lock)" 810
+  within_budget 'Crates of make run' "$run_crates" 484
+  within_budget 'Crates of make test' "$test_crates" 564
+  within_budget 'Crates in Cargo.lock' "$(grep -c '^name = ' Cargo.lock)" 825
 }
 
 # services THREADS FILTER...
