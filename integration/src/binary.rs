@@ -28,14 +28,8 @@ pub fn binary() -> Binary {
 pub fn built(name: &str) -> PathBuf {
     let executable = env::current_exe().expect("a process has an executable");
     // A test is in `PROFILE/build/CRATE/HASH/out`, and a binary in `PROFILE`.
-    let folder = match executable.ancestors().nth(4) {
-        Some(build)
-            if build.ends_with("build") && executable.parent().is_some_and(|out| out.ends_with("out")) =>
-        {
-            build.parent()
-        }
-        _ => executable.parent(),
-    };
+    let is_test = executable.parent().is_some_and(|folder| folder.ends_with("out"));
+    let folder = executable.ancestors().nth(if is_test { 5 } else { 1 });
     let path = folder.expect("an executable is in a directory").join(name);
     assert!(path.exists(), "there is no `{}`; pass `--workspace` to Cargo", path.display());
     path
