@@ -89,8 +89,8 @@ fn check_numbers(column: &ArrayRef, target: &SqlType, place: &ScalarValue, refus
     {
         let value = array_value_to_string(column, row)?;
         return exec_err!(
-            "{place} has {target}, which cannot hold {value}; widen the column, or to store NULL, use CAST or set \
-             the table's option `{ON_DATA_LOSS}` to `warn`"
+            "{place} has {target}, which cannot hold {value}; widen it, or use CAST to get NULL; a column also \
+             takes NULL if its table's option `{ON_DATA_LOSS}` is `warn`"
         );
     }
     warn(&format!("{place} has {target}, so larger numbers become NULL; widen it, or use CAST"));

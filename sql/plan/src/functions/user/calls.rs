@@ -162,7 +162,7 @@ impl Rewriter {
                 let (value, given) = TypedCall::narrow(std::mem::take(argument), given, target, &place)?;
                 let source = SqlType::from_arrow(&given).unwrap_or(SqlType::Null);
                 let value =
-                    TypedCall::WarnOfLoss.before_cast(value, &source, &target.without_lengths(), &place);
+                    TypedCall::RefuseLoss.before_cast(value, &source, &target.without_lengths(), &place);
                 *argument = cast_expr(value, &given, &target.to_arrow())?;
                 is_cast = true;
             }
