@@ -43,25 +43,14 @@ fn a_lost_value_stops_the_job_or_warns_its_client() {
             ("INSERT INTO narrow (s) SELECT CAST(n AS STRING) FROM numbers", 0, "longer values are cut"),
             (
                 "CREATE FUNCTION f(d DECIMAL(3, 1)) RETURNS DOUBLE RETURN d; SELECT f(n * 1.0) FROM numbers",
-                0,
-                "a parameter of",
+                1,
+                "a parameter of `f` has DECIMAL(3, 1), which cannot hold 100",
             ),
             (
-                "SELECT CAST(n AS STRING) || '.0000000000000000001' = CAST(n AS DECIMAL(38, 18)) FROM numbers",
+                "SELECT s || '1' BETWEEN s || '2' AND n FROM (SELECT n, CAST(n AS STRING) || '.' || \
+                 REPEAT('0', 38) AS s FROM numbers)",
                 0,
-                "rounded to 18 digits",
-            ),
-            (
-                "SELECT s || '1' BETWEEN s || '2' AND n FROM (SELECT n, CAST(n AS STRING) || \
-                 '.000000000000000000' AS s FROM numbers)",
-                0,
-                "rounded to 18 digits",
-            ),
-            (
-                "SELECT s || '1' IN (s || '2', n) FROM (SELECT n, CAST(n AS STRING) || \
-                 '.000000000000000000' AS s FROM numbers)",
-                0,
-                "rounded to 18 digits",
+                "rounded to 38 digits",
             ),
             ("TABLE 'words.csv'", 0, "taken as the header"),
         ] {

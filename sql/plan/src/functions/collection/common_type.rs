@@ -67,11 +67,7 @@ pub fn converted_exactly(column: &ArrayRef, target: &DataType, call: &Call) -> R
     let may_overflow = conversion::has_decimal(target) && column.data_type() != target;
     let convert = if may_overflow { conversion::cast_or_fail } else { conversion::cast };
     let result = convert(column, target, &strict)?;
-    let exact = with_fractions(column.data_type(), target);
-    let lenient = Session { lenient: true, ..strict };
-    if exact != *target
-        && *conversion::cast(column, &exact, &lenient)? != *conversion::cast(&result, &exact, &lenient)?
-    {
+    if conversion::loses_digits(column, target)? {
         return exec_err!(
             "a string would lose digits in {}, the common type of a collection's elements; cast them to a \
              type that holds their values",
@@ -79,22 +75,6 @@ pub fn converted_exactly(column: &ArrayRef, target: &DataType, call: &Call) -> R
         );
     }
     Ok(result)
-}
-
-/// Returns `target` with a wide decimal wherever it makes an exact number of a string in `given`.
-fn with_fractions(given: &DataType, target: &DataType) -> DataType {
-    use DataType::{Decimal128, List, Map, Struct};
-    let field = |(given, target): (&FieldRef, &FieldRef)| {
-        let data_type = with_fractions(given.data_type(), target.data_type());
-        Arc::new(target.as_ref().clone().with_data_type(data_type))
-    };
-    match (given, target) {
-        (List(given), List(target)) => List(field((given, target))),
-        (Map(given, _), Map(target, sorted)) => Map(field((given, target)), *sorted),
-        (Struct(given), Struct(target)) => Struct(given.iter().zip(target).map(field).collect()),
-        _ if given.is_string() && (target.is_integer() || target.is_decimal()) => Decimal128(38, 18),
-        _ => target.clone(),
-    }
 }
 
 /// Casts a column as `CAST` would in the session of `call`.

@@ -1,5 +1,7 @@
 //! Parses decimals from strings.
 
+use arrow::array::ArrowNativeTypeOp;
+
 use crate::functions::exact::{POWERS_OF_TEN, fits, multiply};
 
 /// Parses a decimal like Java's `BigDecimal`, rounds it half up to `scale`, and returns the unscaled value.
@@ -11,14 +13,24 @@ pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
     }
 }
 
-/// Parses a decimal that has more digits than `scale`, and makes the last one odd. The result is on the same side
-/// of every number with a smaller scale as the text is.
-pub fn parse_decimal_to_odd(text: &str, precision: u8, scale: i8) -> Option<i128> {
-    parse_any(text, precision, scale, |kept, _| kept | 1)
+/// Parses a decimal for a comparison. If it has more digits than `scale`, the last one is made odd, so that the
+/// result is on the same side of every number with a smaller scale as the text is.
+pub fn parse_decimal_to_odd<T: ArrowNativeTypeOp>(text: &str, precision: u8, scale: i8) -> Option<T> {
+    let is_cut = fraction_digits(text) > i64::from(scale);
+    parse_any(text, precision, scale, |kept: T, _| is_cut && kept.mod_wrapping(T::usize_as(2)).is_zero())
 }
 
-fn half_up(kept: i128, next_digit: i128) -> i128 {
-    kept.saturating_add((next_digit >= 5).into())
+/// Returns how far after the point a number's last digit other than 0 is.
+pub fn fraction_digits(number: &str) -> i64 {
+    let number = number.trim();
+    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let Some(last) = digits.rfind(|digit: char| matches!(digit, '1'..='9')) else { return 0 };
+    let point = digits.find('.').unwrap_or(digits.len());
+    (last as i64 - point as i64 + i64::from(last < point)).saturating_sub(exponent.parse().unwrap_or(0))
+}
+
+fn half_up(_kept: i128, next_digit: u32) -> bool {
+    next_digit >= 5
 }
 
 /// Parses the usual form, such as `-12.5`, if it fits 64 bits and needs no rounding.
@@ -38,7 +50,13 @@ fn parse_short(text: &str, scale: i8) -> Option<i128> {
     multiply(value.into(), *POWERS_OF_TEN.get(missing)?).filter(|_| !digits.is_empty())
 }
 
-fn parse_any(text: &str, precision: u8, scale: i8, round: fn(i128, i128) -> i128) -> Option<i128> {
+/// `rounds_up` gets the digits that are kept, without the sign, and the next digit.
+fn parse_any<T: ArrowNativeTypeOp>(
+    text: &str,
+    precision: u8,
+    scale: i8,
+    rounds_up: impl Fn(T, u32) -> bool,
+) -> Option<T> {
     let text = text.trim();
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
@@ -54,24 +72,28 @@ fn parse_any(text: &str, precision: u8, scale: i8, round: fn(i128, i128) -> i128
     }
     // Keep the digits down to the 10^-scale position. The next digit decides the rounding.
     let kept = i64::try_from(whole.len()).ok()? + i64::from(exponent) + i64::from(scale);
-    let mut value: i128 = 0;
+    let ten = T::usize_as(10);
+    let mut value = T::ZERO;
     let mut seen = 0;
     let mut next_digit = 0;
     for digit in whole.bytes().chain(fraction.bytes()) {
-        let digit = i128::from(char::from(digit).to_digit(10)?);
+        let digit = char::from(digit).to_digit(10)?;
         if seen < kept {
-            value = value.checked_mul(10)?.checked_add(digit)?;
+            value = value.mul_checked(ten).ok()?.add_checked(T::usize_as(digit as usize)).ok()?;
         } else if seen == kept {
             next_digit = digit;
         }
         seen += 1;
     }
     let missing = u32::try_from((kept - seen).max(0)).ok()?;
-    if value != 0 {
-        value = value.checked_mul(10_i128.checked_pow(missing)?)?;
+    if !value.is_zero() {
+        value = value.mul_checked(ten.pow_checked(missing).ok()?).ok()?;
     }
-    let value = round(value, next_digit);
-    fits(value, precision).then_some(if negative { -value } else { value })
+    if rounds_up(value, next_digit) {
+        value = value.add_checked(T::ONE).ok()?;
+    }
+    let is_held = value.is_lt(ten.pow_wrapping(precision.into()));
+    is_held.then(|| if negative { value.neg_wrapping() } else { value })
 }
 
 #[cfg(test)]

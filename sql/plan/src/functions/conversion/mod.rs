@@ -4,6 +4,7 @@
 //! of the internal function `cast_to`.
 
 mod decimal;
+mod lost_digits;
 mod nested;
 mod fit;
 mod from_text;
@@ -34,9 +35,10 @@ use crate::sql_type::SqlType;
 
 pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, cast_or_fail, guarded_cast, has_decimal};
-pub use decimal::{parse_decimal, parse_decimal_to_odd};
+pub use decimal::{fraction_digits, parse_decimal, parse_decimal_to_odd};
 pub use fit::{fit, pad};
 pub use from_text::{parse_date, parse_timestamp};
+pub use lost_digits::loses_digits;
 pub use named::NamedCasts;
 pub use nested::map_children;
 pub use rewrite::{CastRewrite, cast_call, cast_expr, cast_parts, needs_own};

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, Decimal128Array},
-    datatypes::{DataType, Decimal128Type},
+    array::{Array as _, ArrayRef, PrimitiveArray},
+    datatypes::{DataType, Decimal128Type, Decimal256Type, DecimalType},
 };
 use datafusion::{
     common::{
@@ -29,7 +29,7 @@ use crate::{
     functions::{
         argument::{Call, Kind, Text, type_name},
         builtin::Builtin,
-        conversion::{Session, cast, needs_own, parse_decimal_to_odd},
+        conversion::{Session, cast, fraction_digits, loses_digits, needs_own, parse_decimal_to_odd},
         zone::Zone,
     },
     guarantees,
@@ -37,10 +37,10 @@ use crate::{
 };
 
 /// `comparison_cast(value, NULL of the common type [, NULL of a wider type])`. The common type is that of a bare
-/// NULL if the value has it already. The wider type stands twice if the value may be compared with another string.
+/// NULL if the value has it already. A stored plan may repeat the wider type.
 pub const COMPARISON_CAST: &str = "comparison_cast";
 
-/// The type in which a string is compared with an exact number. Holds every integer.
+/// The type in which a string is compared with an exact number of a smaller scale. Holds every integer.
 const STRING_NUMBER: DataType = DataType::Decimal128(38, 18);
 
 /// The functions that convert their arguments to one element type.
@@ -64,23 +64,24 @@ pub(super) fn function() -> Builtin {
 }
 
 fn convert(call: &Call) -> Result<ArrayRef> {
-    let (values, target) = (call.column(0)?, call.return_type);
-    if *target == ANY_DECIMAL {
-        return Ok(arrow::compute::cast(&values, target)?);
-    }
+    let values = call.column(0)?;
+    let target = call.return_type;
+    let is_string = values.data_type().is_string();
     let strict = Session { zone: Zone::of_session(call.config), lenient: false };
-    let converted = cast(&values, target, &strict)?;
-    let exact = |column| {
-        let wide = match target {
-            DataType::List(_) => DataType::new_list(STRING_NUMBER, true),
-            _ => STRING_NUMBER,
-        };
-        cast(column, &wide, &Session { lenient: true, ..strict })
+    let is_widened = is_string && *target != call.arguments[1].data_type();
+    let is_long = loses_digits(&values, target)?;
+    let converted = match *target == ANY_DECIMAL {
+        true if is_string => parse_for_comparison::<Decimal256Type>(&values, 76, 38)?,
+        true => arrow::compute::cast(&values, target)?,
+        false if is_widened && is_long => parse_for_comparison::<Decimal128Type>(&values, 38, 18)?,
+        false => cast(&values, target, &strict)?,
     };
-    let is_rounded = element(values.data_type()).is_string()
-        && *target != STRING_NUMBER
-        && *exact(&values)? != *exact(&converted)?;
-    if is_rounded || converted.logical_null_count() > values.logical_null_count() {
+    let has_new_nulls = converted.logical_null_count() > values.logical_null_count();
+    if is_widened && has_new_nulls {
+        // Its error names the string that is no number.
+        cast(&values, &STRING_NUMBER, &strict)?;
+    }
+    if has_new_nulls || is_long && !is_widened {
         return exec_err!(
             "a {} value would lose digits in {}, the type in which it is compared; cast the operands to a type \
              that holds their values",
@@ -88,59 +89,17 @@ fn convert(call: &Call) -> Result<ArrayRef> {
             type_name(target)
         );
     }
-    if *target == STRING_NUMBER && values.data_type().is_string() {
-        let is_beside_string = call.arguments.len() == 4;
-        return keep_order(&values, converted, &call.arguments[1].data_type(), is_beside_string);
+    // In `STRING_NUMBER`, the other operands have fewer digits, so the result is exact.
+    if is_long && *target == ANY_DECIMAL {
+        guarantees::warn("a string that is compared as a number is rounded to 38 digits after the point");
     }
     Ok(converted)
 }
 
-/// Corrects the strings that have too many digits for [`STRING_NUMBER`], so that none equals a number of the type
-/// `common` only by its rounding.
-fn keep_order(
-    strings: &ArrayRef,
-    rounded: ArrayRef,
-    common: &DataType,
-    is_beside_string: bool,
-) -> Result<ArrayRef> {
+fn parse_for_comparison<T: DecimalType>(strings: &ArrayRef, precision: u8, scale: i8) -> Result<ArrayRef> {
     let texts = Text::of(strings)?;
-    let long_text = |row: usize| texts.get(row).filter(|text| fraction_digits(text) > 18);
-    if (0..strings.len()).all(|row| long_text(row).is_none()) {
-        return Ok(rounded);
-    }
-    let has_no_spare_digit = matches!(common, DataType::Decimal128(_, 18..));
-    if has_no_spare_digit || is_beside_string {
-        guarantees::warn(
-            "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
-             DECIMAL that holds its digits",
-        );
-    }
-    if has_no_spare_digit {
-        return Ok(rounded);
-    }
-    let numbers = rounded.as_primitive::<Decimal128Type>().iter().enumerate();
-    let corrected =
-        numbers.map(|(row, number)| long_text(row).map_or(number, |text| parse_decimal_to_odd(text, 38, 18)));
-    Ok(Arc::new(Decimal128Array::from_iter(corrected).with_data_type(STRING_NUMBER)))
-}
-
-/// Makes a widened string warn of its rounding, because no order is kept between two long strings.
-fn mark_beside_string(operand: &mut Expr) {
-    if let Expr::ScalarFunction(call) = operand
-        && call.name() == COMPARISON_CAST
-        && let [_, _, wide] = call.args.as_slice()
-    {
-        call.args.push(wide.clone());
-    }
-}
-
-/// Returns how far after the point a number's last digit other than 0 is.
-fn fraction_digits(number: &str) -> i64 {
-    let number = number.trim();
-    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let Some(last) = digits.rfind(|digit: char| matches!(digit, '1'..='9')) else { return 0 };
-    let point = digits.find('.').unwrap_or(digits.len());
-    (last as i64 - point as i64 + i64::from(last < point)).saturating_sub(exponent.parse().unwrap_or(0))
+    let numbers = (0..strings.len()).map(|row| parse_decimal_to_odd(texts.get(row)?, precision, scale));
+    Ok(Arc::new(PrimitiveArray::<T>::from_iter(numbers).with_precision_and_scale(precision, scale)?))
 }
 
 /// The analyzer rule that checks the casts which type coercion has just added.
@@ -277,11 +236,8 @@ pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
             let expr = expr.transform_up(|mut part| {
                 let changed = match &mut part {
                     Expr::Alias(alias) if alias.name.starts_with(COMMON_EXPRESSION) => {
-                        let changed = widen(&mut alias.expr, &schema)?;
-                        if changed {
-                            // Its comparisons are in other nodes.
-                            mark_beside_string(&mut alias.expr);
-                        }
+                        // Its comparisons are in other nodes, and may have other strings.
+                        let changed = widen(&mut alias.expr, true, &schema)?;
                         is_retyped |= changed;
                         changed
                     }
@@ -300,14 +256,12 @@ fn widen_all(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<bool> {
     if operands.iter().any(|operand| operand.contains_outer()) {
         return Ok(false);
     }
+    let has_long_strings = operands.iter().filter(|operand| may_be_long_string(operand, schema)).count() > 1;
     let mut changed = false;
     for operand in &mut operands {
-        changed |= widen(operand, schema)?;
+        changed |= widen(operand, has_long_strings, schema)?;
     }
     let types: Vec<_> = operands.iter().map(|operand| type_of(operand, schema)).collect();
-    if types.iter().filter(|found| **found == STRING_NUMBER).count() > 1 {
-        operands.iter_mut().for_each(|operand| mark_beside_string(operand));
-    }
     let Some(wide) = [ANY_DECIMAL, STRING_NUMBER].into_iter().find(|wide| types.contains(wide)) else {
         return Ok(changed);
     };
@@ -318,16 +272,27 @@ fn widen_all(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<bool> {
     Ok(changed)
 }
 
-fn widen(operand: &mut Expr, schema: &DFSchema) -> Result<bool> {
+/// [`STRING_NUMBER`] is faster, but keeps the order only beside values with fewer digits after the point.
+fn widen(operand: &mut Expr, is_beside_long_string: bool, schema: &DFSchema) -> Result<bool> {
     let is_checked = is_checked_cast(operand);
+    let may_be_long = may_be_long_string(operand, schema);
     let (Expr::ScalarFunction(call), true) = (operand, is_checked) else { return Ok(false) };
     let wide = match (type_of(&call.args[0], schema), type_of(&call.args[1], schema)) {
         (source, _) if !source.is_string() => ANY_DECIMAL,
+        (_, DataType::Decimal128(_, 18..)) if may_be_long => ANY_DECIMAL,
+        _ if is_beside_long_string => ANY_DECIMAL,
         (_, common) if !needs_own(&common, &STRING_NUMBER) => STRING_NUMBER,
         _ => return Ok(false),
     };
     call.args.push(null_of(&wide)?);
     Ok(true)
+}
+
+/// Returns whether `operand` casts a string that may have 18 or more digits after the point.
+fn may_be_long_string(operand: &Expr, schema: &DFSchema) -> bool {
+    let (Expr::ScalarFunction(call), true) = (operand, is_checked_cast(operand)) else { return false };
+    let constant = call.args[0].as_literal().and_then(|value| value.try_as_str()?);
+    type_of(&call.args[0], schema).is_string() && constant.is_none_or(|text| fraction_digits(text) >= 18)
 }
 
 fn is_checked_cast(expr: &Expr) -> bool {

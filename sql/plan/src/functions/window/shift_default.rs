@@ -15,7 +15,7 @@ use crate::{
     functions::{
         argument::{Call, type_name},
         collection::common_type,
-        conversion::{Session, cast},
+        conversion::{Session, cast, loses_digits},
         zone::Zone,
     },
 };
@@ -48,9 +48,7 @@ pub fn shifted_number(call: &Call) -> Result<ArrayRef> {
     let texts = call.column(0)?;
     let strict = Session { zone: Zone::UTC, lenient: false };
     let numbers = cast(&texts, call.return_type, &strict)?;
-    let exact =
-        |column: &ArrayRef| cast(column, &DataType::Decimal128(38, 18), &Session { lenient: true, ..strict });
-    if *exact(&texts)? != *exact(&numbers)? {
+    if loses_digits(&texts, call.return_type)? || numbers.null_count() > texts.null_count() {
         return exec_err!(
             "the STRING default of LAG or LEAD would lose digits in {}; cast the value to a type that holds them",
             type_name(call.return_type)
