@@ -41,6 +41,9 @@ fn rewrite_call(call: &mut Function, state: &SessionState) -> Result<(), &'stati
             let ([key], 1) = (&order[..], list.args.len()) else {
                 return Err("takes a fraction, followed by `WITHIN GROUP (ORDER BY value)` with one value");
             };
+            if list.args[0].to_string().parse().is_ok_and(|fraction: f64| !(0.0..=1.0).contains(&fraction)) {
+                return Err("has a fraction that must be a constant from 0 to 1");
+            }
             let argument = |expr| FunctionArg::Unnamed(FunctionArgExpr::Expr(expr));
             list.args.insert(0, argument(key.expr.clone()));
             list.args.push(argument(Expr::value(Value::Boolean(key.options.asc == Some(false)))));
