@@ -127,7 +127,11 @@ impl Pregel {
     }
 
     fn restore(&self, state: &[u8]) -> Result<()> {
-        let pages: Vec<&[u8]> = postcard::from_bytes(state).map_err(io::Error::other)?;
+        let pages: Vec<&[u8]> = postcard::from_bytes(state).map_err(|error| {
+            io::Error::other(format!(
+                "the state of an iteration cannot be decoded: invalid bytes ({error:?})"
+            ))
+        })?;
         for (page, bytes) in pages.into_iter().enumerate() {
             let batch = rows::decode(Buffer::from_slice_ref(bytes))?;
             self.call(Input::Pregel(PregelCall::Restore { page }, vec![batch]))?;

@@ -88,6 +88,8 @@ pub fn encode(message: &impl Serialize, batches: &[RecordBatch]) -> Result<Vec<V
 
 pub fn decode<M: DeserializeOwned>(frame: Vec<Buffer>) -> Result<(M, Vec<RecordBatch>)> {
     let mut parts = frame.into_iter();
-    let message = postcard::from_bytes(&parts.next().unwrap_or_default()).map_err(io::Error::other)?;
+    let message = postcard::from_bytes(&parts.next().unwrap_or_default()).map_err(|error| {
+        io::Error::other(format!("a program's message cannot be decoded: invalid bytes ({error:?})"))
+    })?;
     Ok((message, parts.map(rows::decode).collect::<Result<_, _>>()?))
 }

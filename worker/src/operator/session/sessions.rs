@@ -5,7 +5,7 @@
 
 use std::{ops::RangeInclusive, sync::Arc};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use arrow::{
     array::{ArrayRef, AsArray as _, BinaryBuilder},
     datatypes::DataType,
@@ -142,12 +142,14 @@ impl OpenSessions {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self> {
-        let ((version, last_id), mut bytes) = postcard::take_from_bytes::<(u8, u64)>(bytes)?;
+        let damaged = |error| anyhow!("a session window cannot be decoded: invalid bytes ({error:?})");
+        let ((version, last_id), mut bytes) =
+            postcard::take_from_bytes::<(u8, u64)>(bytes).map_err(damaged)?;
         ensure!(version == VERSION, "a session window has the format of a later version");
         let mut open = Vec::new();
         while !bytes.is_empty() {
             let ((first_ms, last_ms, id, first_bytes, pages, rows), rest) =
-                postcard::take_from_bytes::<(_, _, _, _, _, &[u8])>(bytes)?;
+                postcard::take_from_bytes::<(_, _, _, _, _, &[u8])>(bytes).map_err(damaged)?;
             open.push(Session {
                 first_ms,
                 last_ms,
