@@ -71,3 +71,11 @@ fn success(call_id: i32, message: &impl Message) -> Vec<u8> {
     let header = RpcResponseHeaderProto { call_id: call_id.cast_unsigned(), ..Default::default() };
     frame(&header, &message.encode_length_delimited_to_vec())
 }
+
+/// Returns responses of a region server to a scan and to a batch of gets, each with a cell.
+pub fn hbase_seeds() -> Inputs {
+    let header = b"\x02\x08\x01";
+    let cell = b"\0\0\0\x18\0\0\0\x0f\0\0\0\x01\0\x01r\x01fq\0\0\0\0\0\0\0\x01\x04v";
+    let messages: [&[u8]; 2] = [b"\x06\x10\x01\x38\0\x40\x01", b"\x06\x0a\x04\x0a\x02\x08\0"];
+    messages.map(|message| [header, message, cell].concat()).into()
+}

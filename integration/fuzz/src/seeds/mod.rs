@@ -31,6 +31,7 @@ pub fn write(folder: &Path) -> io::Result<()> {
         ("data_frames", frames::seeds()),
         ("flume_rpc", flume::seeds()),
         ("hadoop_wire", hadoop::seeds()),
+        ("hbase_rpc", hadoop::hbase_seeds()),
         #[cfg(feature = "formats")]
         ("json_files", thalweg_formats::fuzzing::json_seeds()),
         ("metastore_thrift", metastore::seeds()),
