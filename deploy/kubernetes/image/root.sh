@@ -14,13 +14,17 @@ chmod 1777 "$root/tmp"
 strip -o "$root/usr/bin/thalweg" "$binary"
 chmod 755 "$root/usr/bin/thalweg"
 
-needed=$(ldd "$binary" | grep -o '/[^ ]*')
+copy() { [ ! -f "$1" ] || install -D -m "$([ -x "$1" ] && echo 755 || echo 644)" "$1" "$root$2"; }
+
+needed=$(ldd "$binary")
+loader=$(awk '$1 ~ /^\// { print $1 }' <<<"$needed")
+libraries=$(awk '$1 !~ /^\// && $3 ~ /^\// { print $3 }' <<<"$needed")
+libc=$(grep '/libc\.so' <<<"$libraries")
 # Before version 2.34, the C library loads these to resolve names.
-libc=$(grep '/libc\.so' <<<"$needed")
 resolvers=("${libc%/*}"/lib{nss_files.so.2,nss_dns.so.2,resolv.so.2})
-for file in $needed "${resolvers[@]}" /etc/ssl/certs/ca-certificates.crt; do
-  [ ! -f "$file" ] || install -D -m "$([ -x "$file" ] && echo 755 || echo 644)" "$file" "$root$file"
-done
+# The image has no ld.so.cache, so its loader would miss a library in another folder, such as a newer GCC's.
+for file in $libraries "${resolvers[@]}"; do copy "$file" "${libc%/*}/${file##*/}"; done
+for file in $loader /etc/ssl/certs/ca-certificates.crt; do copy "$file" "$file"; done
 
 echo 'thalweg:x:65532:65532::/tmp:' >"$root/etc/passwd"
 echo 'thalweg:x:65532:' >"$root/etc/group"
