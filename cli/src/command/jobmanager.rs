@@ -93,11 +93,14 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     job_manager.start_local_workers(workers, &local_address(bound).to_string(), args.workers).await?;
     tracing::info!("the web page is at {scheme}://{}/", local_address(bound));
     // Scripts and tests wait for this line.
-    writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}")?;
+    let print_ready = || writeln!(io::stdout(), "JobManager ready at {scheme}://{bound}");
     let serving = async {
         match &member {
-            Some(member) => member.serve(&job_manager, listener, args.workers.min).await,
-            None => job_manager.serve(listener).await.context("the JobManager has stopped"),
+            Some(member) => member.serve(&job_manager, listener, args.workers.min, print_ready).await,
+            None => {
+                print_ready()?;
+                job_manager.serve(listener).await.context("the JobManager has stopped")
+            }
         }
     };
     let result = tokio::select! {

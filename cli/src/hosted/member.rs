@@ -1,12 +1,12 @@
 //! A JobManager that gets its workers from Mesos or Kubernetes, whether or not that system runs it.
 
-use std::{fs, sync::Arc};
+use std::{fs, io, sync::Arc};
 
 use anyhow::{Context as _, Result, bail};
 use thalweg_adapters::connectors;
 use thalweg_client::script;
 use thalweg_deploy::{
-    application::{FinalStatus, Script},
+    application::{FinalStatus, Outcome, Script},
     scaler::Policy,
     system::{ContainerSystem, Setup},
 };
@@ -57,7 +57,13 @@ impl Member {
 
     /// Serves the control port until the script has ended or `DELETE /cluster` arrives, and then ends the
     /// cluster. The first job waits until `own_workers` have registered.
-    pub async fn serve(&self, job_manager: &JobManager, port: TcpListener, own_workers: u32) -> Result<()> {
+    pub async fn serve(
+        &self,
+        job_manager: &JobManager,
+        port: TcpListener,
+        own_workers: u32,
+        print_ready: impl FnOnce() -> io::Result<()>,
+    ) -> Result<()> {
         let token = self.options.get(&options::ADMIN_TOKEN)?;
         let by = options::ADMIN_TOKEN.name.to_owned();
         let leader = Leader {
@@ -70,6 +76,14 @@ impl Member {
             // Once the cluster is gone, its client could not learn that the script has run.
             life_min: CLIENT_WAIT,
         };
+        let leading = async {
+            // A sole voter leads already, and refuses the admin token until it is stored. `run` retries a failure.
+            if leader.dispatcher.overview().await.is_ok() {
+                leader.admit().await.ok();
+            }
+            print_ready()?;
+            io::Result::Ok(leader.run(job_manager.quorum()).await)
+        };
         tokio::select! {
             served = job_manager.serve(port) => {
                 served.context("the JobManager has stopped")?;
@@ -79,9 +93,9 @@ impl Member {
                 let finished = self.driver.finish(script::outcome_of_stop(self.script.is_some())).await;
                 finished.context("cannot end the cluster; ask the new leader")
             }
-            outcome = leader.run(job_manager.quorum()) => match outcome.status {
-                FinalStatus::Succeeded => Ok(()),
-                FinalStatus::Failed | FinalStatus::Killed => bail!("{}", outcome.diagnostics),
+            outcome = leading => match outcome? {
+                Outcome { status: FinalStatus::Succeeded, .. } => Ok(()),
+                Outcome { diagnostics, .. } => bail!("{diagnostics}"),
             },
         }
     }

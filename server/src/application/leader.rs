@@ -70,13 +70,6 @@ impl Leader<'_> {
     }
 
     async fn lead(&self) -> Result<Option<Outcome>, Error> {
-        if self.own_workers > 0 {
-            let is_complete = |workers| workers >= self.own_workers;
-            wait_for_workers(async || {
-                self.dispatcher.overview().await.is_ok_and(|all| is_complete(all.workers))
-            })
-            .await;
-        }
         self.admit().await?;
         let Some((key, script)) = &self.script else { return Ok(None) };
         let earliest_end = Instant::now() + self.life_min;
@@ -99,7 +92,15 @@ impl Leader<'_> {
         Ok(Some(outcome))
     }
 
-    async fn admit(&self) -> Result<(), Error> {
+    /// Stores the admin token once the JobManager's own workers have registered.
+    pub async fn admit(&self) -> Result<(), Error> {
+        if self.own_workers > 0 {
+            let is_complete = |workers| workers >= self.own_workers;
+            wait_for_workers(async || {
+                self.dispatcher.overview().await.is_ok_and(|all| is_complete(all.workers))
+            })
+            .await;
+        }
         let Some(AdminToken { name, token, by }) = &self.admin else { return Ok(()) };
         let token = TokenRecord {
             name: (*name).to_owned(),

@@ -1,6 +1,6 @@
 //! Tests `thalweg jobmanager --mesos` on a machine outside Mesos.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use thalweg_integration::{
     expect::{SUM, assert_contains},
@@ -32,6 +32,24 @@ async fn a_lone_job_manager_serves_its_binary_and_takes_its_workers_with_it() {
     until("the JobManager to end", async || Ok(node.has_ended())).await.unwrap();
     // Mesos would also have removed the framework after its failover timeout.
     assert_eq!(mesos.report().await.unwrap().calls["TEARDOWN"], 1);
+}
+
+#[tokio::test]
+async fn a_lone_job_manager_takes_the_admin_token_as_soon_as_it_is_ready() {
+    let mesos = mesos(&[]).await;
+    let address = free_address().unwrap();
+    let host = format!("-Drest.bind-address={}", address.ip());
+    let port = format!("-Drest.port={}", address.port());
+    // The token is stored only after this worker has registered.
+    let node = mesos.spawn(&["jobmanager", "--mesos", "--workers=1", &host, &port]).unwrap();
+    // `until` polls too slowly to ask before the worker has registered.
+    let ready = async {
+        while !std::fs::read_to_string(&node.log).unwrap().contains("JobManager ready at") {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(180), ready).await.unwrap();
+    mesos.standing(&address.to_string()).get("/overview").await.unwrap();
 }
 
 #[tokio::test]
