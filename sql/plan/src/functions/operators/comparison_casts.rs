@@ -256,7 +256,10 @@ fn widen_all(mut operands: Vec<&mut Expr>, schema: &DFSchema) -> Result<bool> {
     if operands.iter().any(|operand| operand.contains_outer()) {
         return Ok(false);
     }
-    let has_long_strings = operands.iter().filter(|operand| may_be_long_string(operand, schema)).count() > 1;
+    // A string in a common expression is a column that has the widest type already.
+    let is_long =
+        |operand: &Expr| may_be_long_string(operand, schema) || type_of(operand, schema) == ANY_DECIMAL;
+    let has_long_strings = operands.iter().filter(|operand| is_long(operand)).count() > 1;
     let mut changed = false;
     for operand in &mut operands {
         changed |= widen(operand, has_long_strings, schema)?;
