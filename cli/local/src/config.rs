@@ -20,55 +20,6 @@ use thalweg_graph::{
 const FILE_NAMES: [&str; 2] = ["config.yaml", "flink-conf.yaml"];
 /// Environment variables that name the configuration directory, in order of preference.
 const FOLDER_VARIABLES: [&str; 2] = ["THALWEG_CONF_DIR", "FLINK_CONF_DIR"];
-/// Prefixes of Flink's option names. An unknown option with such a prefix is reported as having no effect,
-/// not as a typo.
-const FLINK_PREFIXES: [&str; 45] = [
-    "akka",
-    "blob",
-    "classloader",
-    "client",
-    "cluster",
-    "compiler",
-    "containerized",
-    "env",
-    "execution",
-    "external-resource",
-    "external-resources",
-    "flink",
-    "fs",
-    "heartbeat",
-    "high-availability",
-    "historyserver",
-    "io",
-    "jmx",
-    "job-event",
-    "jobmanager",
-    "jobstore",
-    "kubernetes",
-    "metrics",
-    "mesos",
-    "parallelism",
-    "pekko",
-    "pipeline",
-    "plugin",
-    "process",
-    "python",
-    "query",
-    "queryable-state",
-    "resourcemanager",
-    "rest",
-    "restart-strategy",
-    "security",
-    "slot",
-    "slotmanager",
-    "sql-client",
-    "sql-gateway",
-    "state",
-    "table",
-    "taskmanager",
-    "web",
-    "yarn",
-];
 
 /// Options whose items are separated by semicolons, as in Flink.
 const SEMICOLON_LISTS: [&str; 8] = [
@@ -298,43 +249,10 @@ fn map_memory(options: &mut BTreeMap<String, String>) -> Vec<String> {
 
 /// Fails on an invalid value and returns warnings for unknown names.
 fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
-    let mut warnings = Vec::new();
-    let mut without_effect = Vec::new();
     for (name, value) in options {
-        if options::check(name, value)? || is_open_ended(name) || options::is_harmless(name) {
-            continue;
-        }
-        match options::nearest(name) {
-            Some(near) => warnings.push(format!("unknown option `{name}`; did you mean `{near}`?")),
-            None if is_flink_option(name) => without_effect.push(format!("`{name}`")),
-            None => warnings.push(format!("unknown option `{name}`")),
-        }
+        options::check(name, value)?;
     }
-    if !without_effect.is_empty() {
-        warnings.push(format!("options without effect here: {}", without_effect.join(", ")));
-    }
-    Ok(warnings)
-}
-
-/// Returns whether an option belongs to a family in which the user chooses part of the name.
-fn is_open_ended(name: &str) -> bool {
-    const FAMILIES: [(&str, &str); 9] = [
-        (options::HIVEVAR, ""),
-        (options::HIVECONF, ""),
-        (thalweg_graph::parameters::PREFIX, ""),
-        ("flink.hadoop.", ""),
-        ("flink.yarn.", ""),
-        ("containerized.master.env.", ""),
-        ("containerized.taskmanager.env.", ""),
-        ("external-resource.", ".amount"),
-        ("external-resource.", ".yarn.config-key"),
-    ];
-    options::is_object_store(name)
-        || FAMILIES.iter().any(|(prefix, suffix)| name.starts_with(prefix) && name.ends_with(suffix))
-}
-
-fn is_flink_option(name: &str) -> bool {
-    name.split('.').next().is_some_and(|family| FLINK_PREFIXES.contains(&family))
+    Ok(options::unknown_names(options.keys()))
 }
 
 #[cfg(test)]

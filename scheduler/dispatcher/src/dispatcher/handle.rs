@@ -84,6 +84,7 @@ impl DispatcherHandle {
         script.configuration.set_or_remove(CALLER, self.caller.as_deref());
         self.admit_script(&mut script).await?;
         let key = script.idempotency_key.clone();
+        let warnings = script.option_warnings();
         let accepted = self.call(|reply| Request::Script(Box::new(script), reply)).await?;
         // The key may have returned the jobs of another user.
         if let Some((key, job)) = key.zip(accepted.jobid) {
@@ -92,7 +93,7 @@ impl DispatcherHandle {
                 other => other?,
             }
         }
-        Ok(accepted)
+        Ok(ScriptAccepted { warnings, ..accepted })
     }
 
     /// Returns the caller's jobs with this idempotency key, even if their submission is not confirmed yet.
@@ -100,7 +101,7 @@ impl DispatcherHandle {
         let accepted = self.call(|reply| Request::JobsOfKey(key, reply)).await?;
         if let Some(job) = accepted.jobid {
             match self.authorize_job(Action::Modify, job).await {
-                Err(Error::Denied(_)) => return Ok(ScriptAccepted { jobid: None, jobs: Vec::new() }),
+                Err(Error::Denied(_)) => return Ok(ScriptAccepted::default()),
                 other => other?,
             }
         }

@@ -31,6 +31,9 @@ use super::{ContainerOverview, Error, load::JobLoad};
 const NAME_BYTES_MAX: usize = 1_024;
 /// The limit on the names and values of a request's options together.
 const CONFIGURATION_BYTES_MAX: usize = 1 << 20;
+/// Each unknown name is compared with all known ones, which must not hold up other requests.
+const CHECKED_OPTIONS_MAX: usize = 100;
+const CHECKED_OPTION_BYTES_MAX: usize = 100;
 
 /// A SQL script to run. Its jobs run one after another.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
@@ -82,6 +85,12 @@ impl ScriptRequest {
         Ok(())
     }
 
+    /// Returns warnings for the unknown options.
+    pub fn option_warnings(&self) -> Vec<String> {
+        let names = self.configuration.0.keys().filter(|name| name.len() <= CHECKED_OPTION_BYTES_MAX);
+        options::unknown_names(names.take(CHECKED_OPTIONS_MAX))
+    }
+
     /// Merges the request's options over the cluster's. Options that only the cluster's administrator may set
     /// are left out, and setting one is an error.
     pub fn session_options(&self, cluster: &Options) -> Result<Options, InvalidValue> {
@@ -103,7 +112,7 @@ impl ScriptRequest {
 }
 
 /// The response to an accepted script.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ScriptAccepted {
     /// The id of the last job, if there is one. It finishes only if all the others have finished, and
     /// cancelling it cancels all.
@@ -111,6 +120,9 @@ pub struct ScriptAccepted {
     pub jobid: Option<JobId>,
     /// All jobs, in the order in which they run.
     pub jobs: Vec<ScriptJob>,
+    /// Names the unknown options among the first 100 of `configuration`. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// One job of an accepted script.

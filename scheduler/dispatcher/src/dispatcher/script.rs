@@ -128,7 +128,7 @@ fn accepted(jobs: &[UnplannedJob]) -> ScriptAccepted {
             is_query: entry.is_query,
         })
         .collect();
-    ScriptAccepted { jobid: jobs.last().map(|job| job.jobid), jobs }
+    ScriptAccepted { jobid: jobs.last().map(|job| job.jobid), jobs, warnings: Vec::new() }
 }
 
 /// Assigns ids to the jobs of a parsed script, proposes it, and runs it once it is accepted.
@@ -248,5 +248,5 @@ async fn run_without_jobs(
         }
         outcome?;
     }
-    Ok(ScriptAccepted { jobid: None, jobs: Vec::new() })
+    Ok(ScriptAccepted::default())
 }

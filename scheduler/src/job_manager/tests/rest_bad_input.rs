@@ -3,7 +3,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use serde_json::Value;
+use http::Method;
+use serde_json::{Value, json};
 use thalweg_graph::catalog;
 
 use super::server::Server;
@@ -154,6 +155,20 @@ async fn unknown_ids_are_not_found() {
         let code = assert_error(server.raw(request.as_bytes()).await, &[expected], route.path);
         assert!(code.starts_with("un") || code == "no-quorum", "{}: {code}", route.path);
     }
+}
+
+#[tokio::test]
+async fn a_misspelled_option_of_a_script_gets_a_warning() {
+    let server = server().await;
+    let submit = async |option: &str| {
+        let request = json!({ "script": "insert", "configuration": { option: "2" } });
+        let (status, accepted) = server.json(Method::POST, "/sql/jobs", request.to_string()).await;
+        assert_eq!(status, 202, "{accepted}");
+        accepted["warnings"].clone()
+    };
+    let expected = "unknown option `paralelism.default`; did you mean `parallelism.default`?";
+    assert_eq!(submit("paralelism.default").await, json!([expected]));
+    assert_eq!(submit("parallelism.default").await, Value::Null);
 }
 
 #[tokio::test]

@@ -139,6 +139,15 @@ async fn a_backfill_can_be_cancelled() {
 }
 
 #[tokio::test]
+async fn a_misspelled_option_of_a_schedule_gets_a_warning() {
+    let server = Server::start().await;
+    let configuration = json!({ "paralelism.default": "2", "pipeline.name": "etl" });
+    let (_, created) = create(&server, json!({ "cron": "@yearly", "configuration": configuration })).await;
+    let expected = "schedule `etl`: unknown option `paralelism.default`; did you mean `parallelism.default`?";
+    assert_eq!(created["warnings"], json!([expected]), "{created}");
+}
+
+#[tokio::test]
 async fn a_schedule_is_created_read_replaced_and_removed() {
     let server = Server::start().await;
     let secret = json!({ "cron": "@daily", "paused": true, "configuration": { "my.password": "s3cret" } });

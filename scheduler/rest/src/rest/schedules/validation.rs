@@ -77,7 +77,13 @@ impl Draft {
         let now = (api.wall_clock)();
         let of_all =
             move |all: &Schedules| records.iter().flat_map(|new| all.warnings(new, &records, now)).collect();
-        api.dispatcher.read_schedules(of_all).await
+        let mut warnings: Vec<String> = api.dispatcher.read_schedules(of_all).await?;
+        for schedule in &self.save {
+            let of_options = ScriptRequest::of_schedule(schedule).option_warnings();
+            warnings.extend(of_options.iter().map(|text| format!("schedule `{}`: {text}", schedule.name)));
+            tokio::task::coop::consume_budget().await;
+        }
+        Ok(warnings)
     }
 
     /// Asks the state machine about upstreams, cycles and limits.
