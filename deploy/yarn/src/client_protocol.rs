@@ -191,6 +191,7 @@ fn leaves(queue: &QueueInfoProto, parent: &str) -> Vec<Queue> {
         used_memory_mb: load.allocated_memory_mb(),
         free_memory_mb: load.available_memory_mb().max(0),
         is_stopped: queue.state.is_some_and(|state| state != QUEUE_RUNNING),
+        limit_mb: None,
         default_priority: 0,
     }]
 }

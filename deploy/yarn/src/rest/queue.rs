@@ -18,6 +18,8 @@ pub struct Queue {
     pub free_memory_mb: i64,
     /// Whether it refuses new applications.
     pub is_stopped: bool,
+    /// The most memory that the queue may use, if the ResourceManager tells it.
+    pub(crate) limit_mb: Option<i64>,
     pub(crate) default_priority: i64,
 }
 
@@ -36,6 +38,7 @@ pub(super) fn leaves(scheduler: &Value, metrics: &Value) -> Vec<Queue> {
             used_memory_mb: metric("allocatedMB"),
             free_memory_mb: metric("availableMB"),
             is_stopped: false,
+            limit_mb: None,
             default_priority: 0,
         });
     }
@@ -51,8 +54,9 @@ fn collect(parent: &Value, parent_path: &str, parent_free_mb: i64, total_mb: i64
         // Before Hadoop 3.1, the CapacityScheduler shows only a percentage of the cluster.
         let share_mb =
             queue["absoluteMaxCapacity"].as_f64().map(|percent| (percent / 100.0 * total_mb as f64) as i64);
-        let limit_mb = memory("maxEffectiveCapacity", "maxResources").or(share_mb).unwrap_or(i64::MAX);
-        let free_memory_mb = limit_mb.saturating_sub(used_memory_mb).clamp(0, parent_free_mb);
+        let limit_mb = memory("maxEffectiveCapacity", "maxResources").or(share_mb);
+        let free_memory_mb =
+            limit_mb.unwrap_or(i64::MAX).saturating_sub(used_memory_mb).clamp(0, parent_free_mb);
         if children(queue).is_empty() {
             let pending_containers = number(&queue["pendingContainers"]).unwrap_or(0).max(0).unsigned_abs();
             let default_priority = number(&queue["defaultPriority"]).unwrap_or(0);
@@ -63,6 +67,7 @@ fn collect(parent: &Value, parent_path: &str, parent_free_mb: i64, total_mb: i64
                 used_memory_mb,
                 free_memory_mb,
                 is_stopped,
+                limit_mb,
                 default_priority,
             });
         } else {
@@ -105,13 +110,17 @@ pub(crate) fn explain_wait(name: &str, diagnostics: &str, queues: &[Queue]) -> S
     if says(&["cluster resource is empty"]) {
         return "the cluster has no running NodeManager".into();
     }
-    let Some(Queue { path, pending_containers, free_memory_mb, .. }) = find(queues, name) else {
+    let Some(Queue { path, pending_containers, used_memory_mb, free_memory_mb, limit_mb, .. }) =
+        find(queues, name)
+    else {
         return format!("waiting for a container in queue {name}");
     };
     let free_gb = (*free_memory_mb as f64 / 102.4).round() / 10.0;
     let load = format!("{pending_containers} pending, {free_gb} GB free");
     if says(&MASTER_SHARE_EXCEEDED) {
         format!("queue {path} is full: {load}, and its share for ApplicationMasters is used up")
+    } else if let Some(limit_mb) = limit_mb.filter(|limit_mb| *used_memory_mb == 0 && *limit_mb < 1024) {
+        format!("queue {path} may be too small: it is empty, and its limit is {limit_mb} MB")
     } else if free_gb < 1.0 {
         format!("queue {path} is full: {load}")
     } else {
@@ -140,6 +149,15 @@ mod tests {
         });
         let info = json!({"queues": {"queue": [parent]}});
         assert_eq!(wait(info, "etl"), "queue root.prod.etl is full: 14 pending, 0 GB free");
+    }
+
+    #[test]
+    fn an_empty_queue_with_a_low_limit_is_not_called_full() {
+        let queue = json!({"queueName": "tiny", "maxEffectiveCapacity": {"memory": 327}});
+        assert_eq!(
+            wait(json!({"queues": {"queue": [queue]}}), "tiny"),
+            "queue root.tiny may be too small: it is empty, and its limit is 327 MB"
+        );
     }
 
     #[test]
