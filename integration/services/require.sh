@@ -176,6 +176,10 @@ if may_install; then
 else
   echo "missing: ${missing[*]}. Install the packages \`${packages[*]}\` (names as in Debian), or run this as root" \
     "with INSTALL_PACKAGES=yes." >&2
+  if ! may_fetch; then
+    [[ ${packages[*]} != *openjdk-17-* ]] || echo "Java must be version 17 or 21." >&2
+    echo "To use the programs that make finds or fetches: export PATH=$programs/bin:\$PATH" >&2
+  fi
   may_fetch && command -v micromamba >/dev/null ||
     echo "With \`micromamba\` on the PATH, make fetches most programs into its cache, without root." >&2
   exit 1
