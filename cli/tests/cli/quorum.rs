@@ -300,7 +300,7 @@ fn a_job_manager_alone_keeps_its_schedules_in_a_private_directory_of_its_port() 
     let site = Site::for_cluster();
     let job_manager = site.start_server("jobmanager", &["jobmanager"]);
     let said = add_schedule(&site, &[]);
-    assert!(said.contains("is kept. ") && !said.contains("restart"), "{said}");
+    assert!(said.contains("is stored. ") && !said.contains("restart"), "{said}");
     let entries = fs::read_dir(site.path("home/.local/state/thalweg")).unwrap().map(Result::unwrap);
     let folders: Vec<_> = entries.filter(|entry| entry.path().is_dir()).collect();
     assert_eq!(folders.len(), 1);

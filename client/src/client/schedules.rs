@@ -288,11 +288,11 @@ fn state(details: &Details) -> String {
     let Details { schedule, paused, next, .. } = details;
     let name = &schedule.name;
     let state = match (paused, next.first()) {
-        (true, _) => format!("Schedule {name} is kept. It is suspended."),
+        (true, _) => format!("Schedule {name} is stored. It is suspended."),
         (false, Some(next)) => {
-            format!("Schedule {name} is kept. Its next time is {}.", date(*next, details.zone()))
+            format!("Schedule {name} is stored. Its next time is {}.", date(*next, details.zone()))
         }
-        (false, None) => format!("Schedule {name} is kept."),
+        (false, None) => format!("Schedule {name} is stored."),
     };
     details.warnings.iter().fold(state, |text, warning| format!("{text}\n[WARNING] {warning}"))
 }

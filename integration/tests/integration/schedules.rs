@@ -70,7 +70,9 @@ async fn each_scheduled_time_runs_once_across_leader_failovers() {
     let every = ["--every", "2 s", "--overlap", "queue", "--catch-up", "all"];
     let add =
         |more: &[&str]| schedule(&binary, &cluster, &[&["add", "loads", script], &every[..], more].concat());
-    assert!(add(&["--dry-run"]).starts_with("Schedule loads is well and not kept. Its next times:\n  20"));
+    assert!(
+        add(&["--dry-run"]).starts_with("Schedule loads is valid, and is not stored. Its next times:\n  20")
+    );
     assert_eq!(schedule(&binary, &cluster, &["list"]), "", "a dry run stores nothing");
     add(&[]);
     let created = cluster.get("/v1/schedules/loads").await.unwrap()["created"].as_u64().unwrap();

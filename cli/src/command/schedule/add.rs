@@ -153,9 +153,9 @@ pub async fn run(args: Args, program: Option<&Program>, out: &mut impl Write) ->
     };
     warn(&details.warnings);
     let happened = match args.dry_run {
-        true => "is well and not kept",
-        false if warn_if_in_memory(&rest).await => "is kept until the JobManager stops",
-        false => "is kept",
+        true => "is valid, and is not stored",
+        false if warn_if_in_memory(&rest).await => "is stored until the JobManager stops",
+        false => "is stored",
     };
     print::outlook(out, happened, &details)
 }

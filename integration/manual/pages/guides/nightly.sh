@@ -27,6 +27,12 @@ run 'thalweg schedule backfill'
 eventually has_runs 'backfill +FINISHED' 2
 rows "$result" "${first_night[@]}" south,8.00,2026-11-30
 
+sed -i 's/SUM(amount)/SUM(amount) * 2/' revenue.sql
+run '--replace'
+thalweg schedule backfill revenue --from 2026-12-01 --to 2026-12-01
+eventually has_runs 'backfill +FINISHED' 3
+rows "$result" "${first_night[@]}" south,16.00,2026-11-30
+
 on_yarn='It needs YARN. The fixture of docs/migrate-from-hive.md runs a schedule in a session.'
 skip 'thalweg yarn-session' "$on_yarn"
 skip '-yid' "$on_yarn"

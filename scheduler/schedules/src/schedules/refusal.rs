@@ -14,7 +14,7 @@ const CYCLE_SHOWN: usize = 20;
 /// The reason why a command was rejected without changing the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    #[error("there is a schedule `{0}` already: replace it, or choose another name")]
+    #[error("schedule `{0}` already exists: use `--replace`, `OR REPLACE` or PUT, or choose another name")]
     Exists(String),
     #[error("there is no schedule `{0}`")]
     Unknown(String),
