@@ -22,6 +22,8 @@ const ROWS: u64 = 60_000;
 const ROWS_PER_SECOND: u64 = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(180);
 
+const SUBTASKS: &str = "/jobs/{jobid}/checkpoints/details/{checkpointid}/subtasks/{vertexid}";
+
 const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
                      FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '5' SECOND)) \
                      GROUP BY window_start, window_end, k";
@@ -126,29 +128,43 @@ impl Fixture {
         response.unwrap_or_else(|_| panic!("timed out polling {path}:\n{}", self.cluster.logs()))
     }
 
+    /// Gets a path, with the id of the newest completed checkpoint in place of `{checkpointid}`.
+    async fn get_of_newest(&self, job: JobId, path: &str) -> Value {
+        let checkpoints = format!("/jobs/{job}/checkpoints");
+        loop {
+            let id = self.get(&checkpoints).await["latest"]["completed"]["id"].clone();
+            let url = format!("/v1{path}")
+                .replace("{jobid}", &job.to_string())
+                .replace("{checkpointid}", &id.to_string())
+                .replace("{vertexid}", &format!("{:032x}", 1));
+            let error = match self.cluster.get(&url).await {
+                Ok(response) => return response,
+                Err(error) => error,
+            };
+            // On a busy machine, it can leave the short history between the two requests.
+            let oldest = self.get(&checkpoints).await["history"].as_array().unwrap().last().cloned();
+            let has_left = oldest.unwrap()["id"].as_u64().unwrap() > id.as_u64().unwrap();
+            assert!(has_left, "{url}: {error}");
+        }
+    }
+
     /// Checks the responses of the checkpoint endpoints against the OpenAPI description.
-    async fn check_description(&self, job: JobId, checkpoint: u64) {
+    async fn check_description(&self, job: JobId) {
         let description = self.get(&DESCRIPTION["/v1".len()..]).await;
-        for (path, url) in [
-            ("/jobs/{jobid}/checkpoints", format!("/jobs/{job}/checkpoints")),
-            ("/jobs/{jobid}/checkpoints/config", format!("/jobs/{job}/checkpoints/config")),
-            (
-                "/jobs/{jobid}/checkpoints/details/{checkpointid}",
-                format!("/jobs/{job}/checkpoints/details/{checkpoint}"),
-            ),
-            (
-                "/jobs/{jobid}/checkpoints/details/{checkpointid}/subtasks/{vertexid}",
-                format!("/jobs/{job}/checkpoints/details/{checkpoint}/subtasks/{:032x}", 1),
-            ),
+        for path in [
+            "/jobs/{jobid}/checkpoints",
+            "/jobs/{jobid}/checkpoints/config",
+            "/jobs/{jobid}/checkpoints/details/{checkpointid}",
+            SUBTASKS,
         ] {
             let schema = &description["paths"][path]["get"]["responses"]["200"]["content"]["application/json"]
                 ["schema"];
-            let response = self.get(&url).await;
+            let response = self.get_of_newest(job, path).await;
             let errors: Vec<String> = validator(&description, schema)
                 .iter_errors(&response)
                 .map(|error| error.to_string())
                 .collect();
-            assert!(errors.is_empty(), "{url}: {errors:?}\n{response:#}");
+            assert!(errors.is_empty(), "{path}: {errors:?}\n{response:#}");
         }
     }
 
@@ -176,9 +192,8 @@ async fn a_job_is_restored_from_savepoints_at_different_parallelisms() {
     let completed = |response: &Value| response["latest"]["completed"]["id"].as_u64();
     let response = fixture.wait_for(&path, |response| completed(response) >= Some(2)).await;
     assert_eq!(response["latest"]["restored"], Value::Null);
-    let newest = completed(&response).unwrap();
-    fixture.check_description(first, newest).await;
-    let parts = fixture.get(&format!("/jobs/{first}/checkpoints/details/{newest}/subtasks/{:032x}", 1)).await;
+    fixture.check_description(first).await;
+    let parts = fixture.get_of_newest(first, SUBTASKS).await;
     assert_eq!(parts["num_acknowledged_subtasks"], parts["subtasks"].as_array().unwrap().len(), "{parts}");
     let taken = fixture.trigger(first, "savepoints", json!({})).await;
     let savepoint = taken["location"].as_str().unwrap_or_else(|| panic!("{taken}")).to_owned();
@@ -195,7 +210,7 @@ async fn a_job_is_restored_from_savepoints_at_different_parallelisms() {
         (&stopped, &json!(true)),
         "{restored}"
     );
-    fixture.check_description(second, completed(&response).unwrap()).await;
+    fixture.check_description(second).await;
     let stopped = fixture.trigger(second, "stop", json!({})).await["location"].clone();
     fixture.wait_until_finished(second).await;
     // A restore needs neither the savepoint's original place nor the output that was committed with it.
