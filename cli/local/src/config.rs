@@ -14,6 +14,7 @@ use serde_yaml_ng::Value;
 use thalweg_graph::{
     options::{self, MemorySize, Options, Value as _},
     text_file::{explain_yaml_error, into_text},
+    unknown_options,
 };
 
 /// Configuration file names, in order of preference.
@@ -252,7 +253,7 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
     for (name, value) in options {
         options::check(name, value)?;
     }
-    Ok(options::unknown_names(options.keys()))
+    Ok(unknown_options::warnings(options.keys()))
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ pub mod acl;
 pub mod job_queues;
 pub mod options;
 pub mod parameters;
+pub mod unknown_options;
 pub mod checkpoint;
 pub mod replay;
 pub mod source;

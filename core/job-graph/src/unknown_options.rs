@@ -1,6 +1,6 @@
 //! Warnings about the names of options that have no effect.
 
-use super::{HIVECONF, HIVEVAR, KNOWN, is_harmless, is_object_store, nearest};
+use crate::options::{HIVECONF, HIVEVAR, KNOWN, is_harmless, is_object_store, nearest};
 
 /// Prefixes of Flink's option names. An unknown option with such a prefix is reported as having no effect,
 /// not as a typo.
@@ -53,7 +53,7 @@ const FLINK_PREFIXES: [&str; 45] = [
 ];
 
 /// Returns warnings for the names that are unknown, with the closest known name if there is one.
-pub fn unknown_names<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+pub fn warnings<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut without_effect = Vec::new();
     for name in names {

@@ -10,12 +10,10 @@ use crate::secret::masked_value;
 mod choice;
 mod keys;
 mod flink;
-mod unknown;
 
 pub use choice::*;
 pub use flink::{aliased_by, current_name, is_harmless};
 pub use keys::*;
-pub use unknown::unknown_names;
 
 pub use crate::option_value::{MemorySize, Percent, Value};
 

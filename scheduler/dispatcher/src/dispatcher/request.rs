@@ -88,7 +88,7 @@ impl ScriptRequest {
     /// Returns warnings for the unknown options.
     pub fn option_warnings(&self) -> Vec<String> {
         let names = self.configuration.0.keys().filter(|name| name.len() <= CHECKED_OPTION_BYTES_MAX);
-        options::unknown_names(names.take(CHECKED_OPTIONS_MAX))
+        thalweg_graph::unknown_options::warnings(names.take(CHECKED_OPTIONS_MAX))
     }
 
     /// Merges the request's options over the cluster's. Options that only the cluster's administrator may set
