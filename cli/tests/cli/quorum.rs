@@ -316,6 +316,14 @@ fn a_job_manager_alone_keeps_its_schedules_in_a_private_directory_of_its_port() 
 }
 
 #[test]
+fn adding_a_schedule_warns_once_of_a_misspelled_option() {
+    let site = Site::for_cluster();
+    let _job_manager = site.start_server("jobmanager", &["jobmanager"]);
+    let said = add_schedule(&site, &["-Dparallelism.defalt=2"]);
+    assert_eq!(said.matches("unknown option `parallelism.defalt`").count(), 1, "{said}");
+}
+
+#[test]
 fn a_job_manager_without_a_directory_says_that_it_loses_a_schedule() {
     let members = "-Dhigh-availability.raft.members=1@127.0.0.1:1";
     for (option, has_home) in [

@@ -6,7 +6,7 @@ use std::io::Write;
 use anyhow::Result;
 use clap::ArgGroup;
 use thalweg_client::remote::Rest;
-use thalweg_graph::{SqlError, options};
+use thalweg_graph::{SqlError, options, unknown_options};
 use thalweg_program::Program;
 use thalweg_schedules::{
     file,
@@ -147,10 +147,13 @@ pub async fn run(args: Args, program: Option<&Program>, out: &mut impl Write) ->
         true => rest.replace_schedule(&schedule, args.dry_run).await,
         false => rest.create_schedule(&schedule, args.paused, args.dry_run).await,
     };
-    let details = match saved {
+    let mut details = match saved {
         Err(error) if error.is::<SqlError>() => return Err(source.report(&error, &schedule.script)),
         saved => saved?,
     };
+    // Loading the configuration has already warned of these.
+    let shown = unknown_options::warnings(cluster.defined().0.keys());
+    details.warnings.retain(|warning| !shown.iter().any(|text| warning.ends_with(text)));
     warn(&details.warnings);
     let happened = match args.dry_run {
         true => "is valid, and is not stored",
