@@ -131,6 +131,7 @@ impl Fixture {
     /// Gets a path, with the id of the newest completed checkpoint in place of `{checkpointid}`.
     async fn get_of_newest(&self, job: JobId, path: &str) -> Value {
         let checkpoints = format!("/jobs/{job}/checkpoints");
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         loop {
             let id = self.get(&checkpoints).await["latest"]["completed"]["id"].clone();
             let url = format!("/v1{path}")
@@ -144,7 +145,7 @@ impl Fixture {
             // On a busy machine, it can leave the short history between the two requests.
             let oldest = self.get(&checkpoints).await["history"].as_array().unwrap().last().cloned();
             let has_left = oldest.unwrap()["id"].as_u64().unwrap() > id.as_u64().unwrap();
-            assert!(has_left, "{url}: {error}");
+            assert!(has_left && tokio::time::Instant::now() < deadline, "{url}: {error}");
         }
     }
 
