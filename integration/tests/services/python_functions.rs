@@ -54,7 +54,7 @@ async fn bad_code_gives_one_error_with_the_row_and_leaves_the_cluster_running() 
     let (cluster, mut client) = cluster(true).await;
     let at_row = "function `f` failed for the arguments (3): ";
     for (name, setting, reason) in [
-        ("raises", "", "ZeroDivisionError: integer division or modulo by zero (faulty.py, line 15)"),
+        ("raises", "", "ZeroDivisionError: division by zero (faulty.py, line 15)"),
         ("awaits", "", "ZeroDivisionError"),
         ("divides", "", "ArrowInvalid: divide by zero"),
         ("Fails", "", "ZeroDivisionError"),
