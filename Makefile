@@ -186,8 +186,8 @@ test-changed: ### Runs the heavier suites whose inputs have changed since they p
 	@$(RUN) --changed $$((60 * $(or $(MINUTES),600))) $$((60 * $(or $(LONGEST),$(MINUTES),600)))
 
 .PHONY: test-engine
-test-engine: ### Runs the drivers' unit tests and the SQL files in all configurations, if the engine has changed.
-	@$(RUN) --if-changed $$((60 * $(or $(MINUTES),600))) drivers sql-matrix
+test-engine: ### Runs the suites that every change of the engine needs, if it has changed, for at most MINUTES=600.
+	@$(RUN) --if-changed $$((60 * $(or $(MINUTES),600))) budget yarn-application drivers sql-matrix
 
 .PHONY: test-budget
 test-budget: ### Prints the binary's size and the numbers of crates, and checks their budget (PROFILE=release).

@@ -62,7 +62,7 @@ tools            | services |  1 | services 4 tools::             | curl keytool
 
 drivers          | all      |  8 | drivers                        | | $engine $platforms docs/connectors
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration
-budget           | all      |  1 | budget                         | thalweg strip |
+budget           | all      |  1 | budget                         | thalweg strip | $harness $platforms
 manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore hive iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql opensearch oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
 sink-kills       | all      | 35 | all_drivers services 1 sink_kills:: | hbase kafka minio mongodb mysql opensearch oracle postgres javac curl openssl |
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
@@ -92,6 +92,6 @@ lint-airflow     | all      |  3 | mypy_airflow                   | airflow-tool
 lint-deploy      | all      |  1 | integration/dist/units.sh      | systemd-analyze | $packages
 lint-clouds      | all      |  2 | integration/dist/clouds.sh     | | deploy/clouds integration/dist
 
-yarn-application | -        |  2 | one_yarn_application           | hadoop strip |
+yarn-application | -        |  2 | one_yarn_application           | hadoop strip | $harness deploy/yarn
 manual-clusters  | -        | 10 | services 2 manual_pages        | root hadoop kubernetes curl jq openssl ip strip $kerberos |
 "
