@@ -82,6 +82,18 @@ discard_builds_with_paths() {
   done
 }
 
+# Cargo watches a file outside of its package only in the checkout that built the crate.
+discard_builds_with_older_includes() {
+  local dependencies file record
+  for dependencies in "${own_builds[@]}"; do printf '%s\0' "$dependencies"out/*.d /dev/null; done |
+    { xargs -0 -r grep -sH '^[^ /][^ ]*/\.\./[^ ]*:$' || true; } |
+    while IFS=: read -r dependencies file; do
+      for record in "${dependencies%out/*}"fingerprint/dep-*; do
+        if [ "$file" -nt "$record" ]; then rm -f "$record"; fi
+      done
+    done
+}
+
 # Large files are data that a user keeps in the checkout.
 list_files() { find . \( -name .git -o -path ./target \) -prune -o -type f -size -8M "$@"; }
 
@@ -123,6 +135,7 @@ reserve
   [ -n "$(other_users)" ] || discard_unknown_builds
   [ "$(cat "$last_build" 2>/dev/null)" = "$checkout" ] || discard_builds_with_paths
   set_modification_times
+  discard_builds_with_older_includes
   echo "$checkout" >"$last_build"
 )
 trap 'cd "$checkout"; forget_edited_files; touch "$last_build"; rm -f "$state/users/$own_id"' EXIT

@@ -63,6 +63,20 @@ expect "a path in the binary" "$scratch/old" built wrapped old
 expect "the same path again" "$scratch/old" reused wrapped old
 expect "another checkout's path" "$scratch/new" built wrapped new
 
+# Cargo records the absolute path of a file that lies outside of its package.
+for checkout in first second; do
+  clone $checkout 'include!("../../value")'
+  mkdir $checkout/member
+  mv $checkout/src $checkout/member
+  sed '$d' $checkout/Cargo.toml >$checkout/member/Cargo.toml
+  printf '[workspace]\nmembers = ["member"]\nresolver = "3"\n' >$checkout/Cargo.toml
+  echo 7 >$checkout/value
+done
+expect "an included file" 7 built wrapped first
+expect "the same included file in another checkout" 7 reused wrapped second
+echo 8 >second/value
+expect "an included file that differs" 8 built wrapped second
+
 # `cat` stands for a make that has built the older checkout, and runs until its input is closed.
 write old 5
 write new 6
