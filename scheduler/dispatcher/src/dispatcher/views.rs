@@ -95,7 +95,8 @@ impl Cluster {
 
     /// Returns the directory from which another job would go on where this one is, or has ended.
     pub fn restore_point(&self, job: JobId) -> Result<Option<String>, Error> {
-        self.state.job(job).map(JobRecord::restore_point).ok_or(Error::UnknownJob(job))
+        let record = self.state.job(job).ok_or(Error::UnknownJob(job))?;
+        Ok(record.restore_point(self.summary(job, record).status))
     }
 
     /// Returns the job's plan in Flink's JSON format, which is cached, with its present input locality.

@@ -94,7 +94,7 @@ impl JobMaster {
 
     /// Once all subtasks are running, schedules the first checkpoint and starts any queued savepoint.
     pub(super) fn schedule_checkpoints(&mut self, now: Timestamp) {
-        if !self.is_fully_running() {
+        if !self.can_checkpoint() {
             return;
         }
         let Some(checkpoints) = &mut self.checkpoints else { return };
@@ -105,9 +105,12 @@ impl JobMaster {
         self.start_queued_savepoint(now);
     }
 
-    fn is_fully_running(&self) -> bool {
+    /// Returns whether all subtasks run or have finished. After the savepoint that stops the job, they end
+    /// without their operators' state, so a later checkpoint would be a restore point without state.
+    fn can_checkpoint(&self) -> bool {
         let vertices = &self.execution.vertices;
         self.stage == Stage::Executing
+            && !self.is_stopped()
             && vertices.iter().all(|vertex| {
                 let counts = &vertex.counts;
                 counts[TaskState::Running] + counts[TaskState::Finished] == vertex.subtasks.len() as u32
@@ -124,7 +127,7 @@ impl JobMaster {
     }
 
     fn start_queued_savepoint(&mut self, now: Timestamp) {
-        let ready = self.is_fully_running();
+        let ready = self.can_checkpoint();
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if ready
             && checkpoints.pending.is_none()
@@ -135,7 +138,7 @@ impl JobMaster {
     }
 
     fn trigger_checkpoint(&mut self, request: Option<SavepointRequest>, now: Timestamp) {
-        if !self.is_fully_running() {
+        if !self.can_checkpoint() {
             if let Some(checkpoints) = &mut self.checkpoints {
                 checkpoints.next_at = None;
             }
@@ -175,7 +178,8 @@ impl JobMaster {
             .final_snapshots
             .values()
             .any(|snapshot| checkpoints.prepared(snapshot).next().is_some());
-        if checkpoints.settings.interval.is_none() || checkpoints.final_started || !is_staged {
+        let is_last_taken = checkpoints.final_started || checkpoints.stopped;
+        if checkpoints.settings.interval.is_none() || is_last_taken || !is_staged {
             return false;
         }
         checkpoints.final_started = true;
@@ -420,7 +424,7 @@ impl JobMaster {
     }
 
     fn schedule_next_checkpoint(&mut self, triggered: Timestamp, now: Timestamp) {
-        let runs = self.is_fully_running();
+        let runs = self.can_checkpoint();
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let settings = &checkpoints.settings;
         let next = settings.interval.map(|interval| match checkpoints.next_is_immediate {

@@ -1,9 +1,12 @@
-//! Tests failures between the completion of a savepoint and the end of its commit.
+//! Tests what happens between the completion of a savepoint and the end of the job that it stops.
 
 use thalweg_graph::{CheckpointId, FailureKind, checkpoint::AfterBarrier};
 use thalweg_scheduler_core::view::SavepointStatus;
 
-use super::{stream_testing::StreamingJob, *};
+use super::{
+    stream_testing::{INTERVAL_MS, StreamingJob},
+    *,
+};
 
 const FOLDER: &str = "file:///s/savepoint-1";
 const CHECKPOINT: CheckpointId = CheckpointId(1);
@@ -53,6 +56,27 @@ fn a_stopped_job_does_not_restart_under_a_leader_that_finds_no_tasks() {
         .with_fulfilled(Some(stop()));
     stream.send(Event::Reconciled);
     assert_finishes_after_the_commit(stream);
+}
+
+#[test]
+fn no_checkpoint_or_savepoint_follows_a_stop_while_the_sources_close() {
+    let mut stream = committing();
+    stream.barriers();
+    stream.stored();
+    let folder = Some("file:///s/savepoint-2".to_owned());
+    stream.send(Event::Savepoint(SavepointRequest { trigger: "later".to_owned(), folder, ..stop() }));
+    stream.commit(1);
+    stream.advance(2 * INTERVAL_MS);
+    assert_eq!(stream.barriers(), []);
+
+    stream.finish(0, 0, None);
+    stream.finish(0, 1, None);
+    stream.finish(1, 0, Some("b"));
+    assert_eq!(stream.stored(), Vec::<String>::new());
+    assert_eq!(stream.final_commit(), [["b"]]);
+    stream.send(Event::Committed(Ok(())));
+    assert_eq!(stream.master.status, JobStatus::Finished);
+    assert!(matches!(stream.master.savepoint_status("later"), Some(SavepointStatus::Failed(_))));
 }
 
 #[test]

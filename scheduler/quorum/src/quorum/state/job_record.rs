@@ -162,8 +162,10 @@ impl JobRecord {
 
     /// Returns the directory from which another job would go on where this one is, or has ended. There is none
     /// before its first checkpoint or savepoint, and none if it has finished other than by a `stop`.
-    pub fn restore_point(&self) -> Option<String> {
-        if self.status() == JobStatus::Finished {
+    ///
+    /// `status` is the one that clients see. A job deletes its checkpoints before its end is recorded.
+    pub fn restore_point(&self, status: JobStatus) -> Option<String> {
+        if status == JobStatus::Finished {
             let stops =
                 self.savepoints.values().filter(|savepoint| savepoint.request.then != AfterBarrier::GoOn);
             return stops.filter_map(|stop| stop.outcome.clone()?.ok()).next();

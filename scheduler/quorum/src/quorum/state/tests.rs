@@ -113,7 +113,7 @@ fn an_ended_job_keeps_its_restore_point_unless_it_has_read_all_its_input() {
     let after = |then: AfterBarrier, status: JobStatus| {
         let (mut state, job, trigger) = (State::default(), JobId(1), "t".to_owned());
         accept(&mut state, "a", 1).unwrap();
-        assert_eq!(state.job(job).unwrap().restore_point(), None);
+        assert_eq!(state.job(job).unwrap().restore_point(JobStatus::Running), None);
         let request = thalweg_scheduler_jobs::job_master::SavepointRequest {
             trigger: trigger.clone(),
             folder: None,
@@ -134,7 +134,7 @@ fn an_ended_job_keeps_its_restore_point_unless_it_has_read_all_its_input() {
         ] {
             state.apply(command, TERM).unwrap();
         }
-        state.job(job).unwrap().restore_point()
+        state.job(job).unwrap().restore_point(status)
     };
     assert_eq!(after(AfterBarrier::GoOn, JobStatus::Failed).as_deref(), Some("file:///s"));
     assert_eq!(after(AfterBarrier::GoOn, JobStatus::Canceled).as_deref(), Some("file:///s"));

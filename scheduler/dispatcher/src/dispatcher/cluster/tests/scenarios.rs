@@ -1,5 +1,7 @@
 //! Lost workers, leader changes, cancellations and the lease of the backup.
 
+use thalweg_graph::{CheckpointId, checkpoint::CompletedCheckpoint};
+
 use super::*;
 
 #[test]
@@ -59,6 +61,26 @@ fn slot_requests_made_before_a_job_started_shrink_with_the_cluster() {
     world.advance(50);
     world.finish_all(1);
     assert_eq!(world.ended[&JobId(0)], JobStatus::Finished);
+}
+
+#[test]
+fn a_job_that_shows_as_finished_names_no_deleted_checkpoint_before_the_quorum_records_its_end() {
+    let job = JobId(0);
+    let mut world = World::new();
+    world.register("w0");
+    world.submit(graph(0, &[1], &[], &[]));
+    let manifest = "file:///c/chk-1/_metadata".to_owned();
+    let completed = CompletedCheckpoint { checkpoint: CheckpointId(1), manifest, savepoint: false };
+    world.decide(Command::CompleteCheckpoint { job, completed, sinks: Vec::new(), trigger: None }).unwrap();
+    assert_eq!(world.cluster.restore_point(job).unwrap().as_deref(), Some("file:///c/chk-1"));
+
+    let (worker, attempt) = world.nth_running(0).unwrap();
+    world.finish(&worker, attempt);
+    world.quorum_stalled = true;
+    world.answer_sinks();
+    assert!(world.ended.is_empty());
+    assert_eq!(world.cluster.jobs()[0].status, JobStatus::Finished);
+    assert_eq!(world.cluster.restore_point(job).unwrap(), None);
 }
 
 /// Returns the attempts running on all workers.
