@@ -107,13 +107,17 @@ impl Yarn {
     pub fn environment(&self) -> Vec<(String, String)> {
         let variable = |name: &str, path: PathBuf| (name.to_owned(), path.display().to_string());
         let mut environment = vec![variable("HADOOP_CONF_DIR", self.hdfs.conf_dir())];
-        if self.kerberos_file("krb5.conf").exists() {
+        if self.has_kerberos() {
             environment.push(variable("KRB5_CONFIG", self.kerberos_file("krb5.conf")));
             environment.push(variable("KRB5CCNAME", self.kerberos_file("alice.tickets")));
         } else {
             environment.push(("HADOOP_USER_NAME".to_owned(), "alice".to_owned()));
         }
         environment
+    }
+
+    pub(super) fn has_kerberos(&self) -> bool {
+        self.kerberos_file("krb5.conf").exists()
     }
 
     /// Returns the path of `krb5.conf`, `USER.keytab` or `USER.tickets`.

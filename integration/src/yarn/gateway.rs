@@ -72,7 +72,9 @@ impl<'a> Gateway<'a> {
         let (stdout, stderr) = (NamedTempFile::new()?, NamedTempFile::new()?);
         let mut command = tokio::process::Command::from(self.command(arguments));
         command.stdin(Stdio::null()).stdout(stdout.reopen()?).stderr(stderr.reopen()?).kill_on_drop(true);
-        let status = tokio::time::timeout(TIMEOUT, command.status()).await;
+        // An unoptimised build encrypts about 3 MB a second, and several tests upload the binary at once.
+        let timeout = if self.yarn.has_kerberos() { 4 * TIMEOUT } else { TIMEOUT };
+        let status = tokio::time::timeout(timeout, command.status()).await;
         let (stdout, stderr) = (fs::read_to_string(stdout)?, fs::read_to_string(stderr)?);
         let Ok(status) = status else { bail!("{arguments:?} hangs: {}", self.abandon(&stderr)) };
         Ok(Output { success: status?.success(), stdout, stderr })
